@@ -21,7 +21,7 @@
 
 use std::sync::Arc;
 
-use super::entry::{Deciding, Dropped};
+use super::entry::{CutShort, Deciding};
 use crate::event::{CallKind, Divergence, Event, Fact, Note, Unmet};
 use crate::ids::{StepIndex, ToolName};
 use crate::run::machine::context::Context;
@@ -154,7 +154,7 @@ impl Deciding<'_, '_> {
     /// Checks, when a function starts from the top, that its code version may run this workflow. If the caller first
     /// has to renew its call on this version, the function is suspended. If that was tried in vain, it is held for a
     /// person.
-    pub(super) fn check_caller(&mut self) -> Result<(), Dropped> {
+    pub(super) fn check_caller(&mut self) -> Result<(), CutShort> {
         let serves_caller = (self.run.live.functions.with_caller).remove(&self.reply.code);
         let (run, record) = (&*self.run, self.record()?);
         let (versions, own) = (&record.versions, &record.versions.latest);
@@ -201,7 +201,7 @@ impl Deciding<'_, '_> {
 
     /// Handles a call in progress that the function has sent again: records the renewal, and wakes the workflows that
     /// wait for it.
-    pub(super) fn renew(&mut self, call: StepIndex, sent: &Call) -> Result<(), Dropped> {
+    pub(super) fn renew(&mut self, call: StepIndex, sent: &Call) -> Result<(), CutShort> {
         let versions = &self.record()?.versions;
         // If the function is meant to move to another version, a renewal on this one would not help. End the attempt so
         // that the next one can go there, unless that would cut off a local call that is at most once.

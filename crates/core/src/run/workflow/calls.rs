@@ -18,7 +18,7 @@
 
 use std::sync::Arc;
 
-use super::entry::{Deciding, Dropped};
+use super::entry::{CutShort, Deciding};
 use super::request::{Reader, Request};
 use crate::event::{CallKind, Divergence, Event, Guard, RecordedCall, SLEEP};
 use crate::ids::{Attempt, Seq, StepIndex};
@@ -33,7 +33,7 @@ use crate::workflow::{AnswerStatus, Call, ReceivedEntry, WorkflowEntry};
 
 impl Deciding<'_, '_> {
     /// Adds the new calls of an entry to the record, reopens its dormant ones, and starts its local ones.
-    pub(super) fn take_calls(&mut self, input: &ReceivedEntry) -> Result<(), Dropped> {
+    pub(super) fn take_calls(&mut self, input: &ReceivedEntry) -> Result<(), CutShort> {
         let entry = &input.entry;
         if entry.calls.is_empty() {
             return Ok(());
@@ -111,10 +111,10 @@ impl Deciding<'_, '_> {
         &mut self,
         mut divergence: Divergence,
         entry: &WorkflowEntry,
-    ) -> Result<(), Dropped> {
+    ) -> Result<(), CutShort> {
         if entry.tentative {
             self.reply.status = AnswerStatus::Diverges;
-            return Err(Dropped);
+            return Err(CutShort);
         }
         self.serving().warn_of_unused(&None);
         // A model request that differed from the recorded one may be why the function took another path, so tell the
@@ -130,7 +130,7 @@ impl Deciding<'_, '_> {
 
     /// Adds a new call or reopens a dormant one. Then fails it if it is invalid, or asks for its approval if it needs
     /// one.
-    fn take_request(&mut self, mut request: Request) -> Result<(), Dropped> {
+    fn take_request(&mut self, mut request: Request) -> Result<(), CutShort> {
         let record = self.record()?;
         let step = match record.find(&request.id) {
             Some((step, call))
@@ -215,7 +215,7 @@ impl Deciding<'_, '_> {
     }
 
     /// Adds a call to the record. A call that exceeds a limit of the run fails the workflow.
-    fn add(&mut self, request: &mut Request) -> Result<StepIndex, Dropped> {
+    fn add(&mut self, request: &mut Request) -> Result<StepIndex, CutShort> {
         // Within its workflow, a call's address is its name and a number, after the address of the local call that made
         // it: `charge.1`, or `pack.1.tag.1`. `prefix` is all of that but the last number.
         let mut prefix = request.word();
@@ -302,8 +302,8 @@ impl Deciding<'_, '_> {
     /// Returns the number of a call's form, after adding the form to the run's plan if it is new. Calls with the same
     /// action and options share a form, so a loop compiles nothing. If the form or the input is wrong, `request`
     /// becomes a refused call, which is recorded and then fails.
-    fn form(&mut self, request: &mut Request) -> Result<u32, Dropped> {
-        let plan = self.run.plan.as_deref().ok_or(Dropped)?;
+    fn form(&mut self, request: &mut Request) -> Result<u32, CutShort> {
+        let plan = self.run.plan.as_deref().ok_or(CutShort)?;
         let (known, count) = (plan.form_number(&request.form), plan.limited_forms());
         // A newly compiled form is left in `live.attached`, so that `form_added` need not compile it again.
         let checked = match known {

@@ -16,7 +16,7 @@
 
 use std::collections::BTreeSet;
 
-use super::entry::{Deciding, Dropped};
+use super::entry::{CutShort, Deciding};
 use super::request::Request;
 use crate::event::{AddedEvent, Note};
 use crate::ids::StepIndex;
@@ -28,7 +28,7 @@ use crate::workflow::{Call, DROPPING_RULES, WorkflowEntry};
 
 impl Deciding<'_, '_> {
     /// Decides the drops and the cancels of an entry.
-    pub(super) fn take_cancels(&mut self, entry: &WorkflowEntry) -> Result<(), Dropped> {
+    pub(super) fn take_cancels(&mut self, entry: &WorkflowEntry) -> Result<(), CutShort> {
         for id in &entry.drop {
             let Some((step, _)) = self.record()?.find(id) else {
                 continue;
@@ -49,7 +49,7 @@ impl Deciding<'_, '_> {
     }
 
     /// Stops a call that has begun, and the calls that were made inside it.
-    fn drop_call(&mut self, step: StepIndex) -> Result<(), Dropped> {
+    fn drop_call(&mut self, step: StepIndex) -> Result<(), CutShort> {
         if !self.run.may_be_dropped(step) {
             return Ok(());
         }
@@ -76,7 +76,7 @@ impl Deciding<'_, '_> {
 
     /// Ends a call that cannot have had an effect, and takes back what the function will not read. If any other call is
     /// at most once and completes, the run warns that its effect stands, unless the SDK does that.
-    fn cancel_call(&mut self, step: StepIndex, does_sdk_warn: bool) -> Result<(), Dropped> {
+    fn cancel_call(&mut self, step: StepIndex, does_sdk_warn: bool) -> Result<(), CutShort> {
         if self.run.is_in_progress(step) && self.run.has_not_started(step) {
             self.apply(cancelled(step, self.run.last_attempt(step)))?;
         } else if !self.run.is_wait(step) && !does_sdk_warn {
@@ -110,7 +110,7 @@ impl Deciding<'_, '_> {
     /// A stop lets running local calls finish, but allows no new call. If `pack` is running and then calls `tag`, it
     /// would wait forever, and the workflow with it. An at-most-once call keeps its chance to finish until it asks for
     /// such a call.
-    pub(super) fn end_stranded(&mut self, entry: &WorkflowEntry) -> Result<(), Dropped> {
+    pub(super) fn end_stranded(&mut self, entry: &WorkflowEntry) -> Result<(), CutShort> {
         let (run, record) = (&*self.run, self.record()?);
         // A call of this entry is refused unless it is running or has ended already. All local calls around a refused
         // call are stranded.
@@ -145,7 +145,7 @@ impl Deciding<'_, '_> {
 
     /// Before new calls are added, records that they come from another kind of SDK than the last ones, as after a
     /// deployment or a rollback. The first SDK of a workflow says its version in the value `rules`.
-    pub(super) fn note_rules(&mut self, entry: &WorkflowEntry) -> Result<(), Dropped> {
+    pub(super) fn note_rules(&mut self, entry: &WorkflowEntry) -> Result<(), CutShort> {
         let can_drop = |rules: u8| rules >= DROPPING_RULES;
         match can_drop(entry.rules) == can_drop(self.record()?.rules) {
             true => Ok(()),
@@ -158,7 +158,7 @@ impl Deciding<'_, '_> {
         &mut self,
         step: StepIndex,
         request: &Request,
-    ) -> Result<(), Dropped> {
+    ) -> Result<(), CutShort> {
         match request.is_interruptible && !self.run.is_interruptible(step) {
             true => self.apply(self.run.added(step, AddedEvent::InterruptionAllowed {})),
             false => Ok(()),

@@ -49,8 +49,8 @@ pub(super) struct Deciding<'t, 'l> {
     pub(super) cx: &'t mut Context<'l>,
 }
 
-/// Signals that the rest of the entry is dropped. The status of the answer or the state of the function says why.
-pub(super) struct Dropped;
+/// Signals that the rest of the entry is skipped. The status of the answer or the state of the function says why.
+pub(super) struct CutShort;
 
 impl Run {
     /// Decides and applies an entry, and queues it to be answered at the end of the turn.
@@ -99,7 +99,7 @@ impl Run {
                 reply,
                 cx,
             };
-            // Dropping the rest of an entry does not fail the turn.
+            // Skipping the rest of an entry does not fail the turn.
             _ = deciding.decide(input);
             reply = deciding.reply;
         }
@@ -123,7 +123,7 @@ impl Run {
 impl<'l> Deciding<'_, 'l> {
     /// Decides the parts of an entry in the order in which they may depend on each other: results, values, cancels,
     /// calls, and the end of the attempt.
-    fn decide(&mut self, input: &ReceivedEntry) -> Result<(), Dropped> {
+    fn decide(&mut self, input: &ReceivedEntry) -> Result<(), CutShort> {
         let entry = &input.entry;
         let code = input.step;
         let is_cancelled = self.run.phase == Phase::Cancelling;
@@ -164,10 +164,10 @@ impl<'l> Deciding<'_, 'l> {
         } else if self.serving().is_closed() {
             self.serving()
                 .end_closed(entry.suspend || entry.end.is_some());
-            return Err(Dropped);
+            return Err(CutShort);
         } else if must_replay {
             self.reply.status = AnswerStatus::Replay;
-            return Err(Dropped);
+            return Err(CutShort);
         }
         if self.is_stopped() {
             self.end_stranded(entry)?;
@@ -198,7 +198,7 @@ impl<'l> Deciding<'_, 'l> {
 
     /// Records which worker runs the attempt, so that the attempt can outlive this node. Nothing is recorded if the
     /// journal has that lease already, except for the function's first entry after a rewind of the store.
-    fn record_worker(&mut self, input: &ReceivedEntry) -> Result<(), Dropped> {
+    fn record_worker(&mut self, input: &ReceivedEntry) -> Result<(), CutShort> {
         let code = input.step;
         let is_first_since_rewind = self.run.silent_since_rewind(code).is_some();
         if !is_first_since_rewind && self.run.is_held_under(code, &input.lease) {
@@ -223,46 +223,46 @@ impl<'l> Deciding<'_, 'l> {
         }
     }
 
-    pub(super) fn record(&self) -> Result<&Workflow, Dropped> {
-        self.run.record(self.workflow).ok_or(Dropped)
+    pub(super) fn record(&self) -> Result<&Workflow, CutShort> {
+        self.run.record(self.workflow).ok_or(CutShort)
     }
 
     /// Adds a fact to the pending decision, and commits all of it.
-    pub(super) fn apply(&mut self, fact: impl Into<Fact>) -> Result<(), Dropped> {
+    pub(super) fn apply(&mut self, fact: impl Into<Fact>) -> Result<(), CutShort> {
         self.cx.note(fact);
         self.commit()
     }
 
     /// Puts a note into the record. A note is a fact that the node keeps for itself, and that the function never sees.
-    pub(super) fn note(&mut self, note: &Note) -> Result<(), Dropped> {
+    pub(super) fn note(&mut self, note: &Note) -> Result<(), CutShort> {
         self.apply(self.run.noted(self.workflow, note))
     }
 
     /// Suspends the function although it has not asked for that, which ends its attempt without a failure. With
     /// `resumes`, the next attempt starts at once.
-    pub(super) fn interrupt(&mut self, resumes: bool) -> Result<(), Dropped> {
+    pub(super) fn interrupt(&mut self, resumes: bool) -> Result<(), CutShort> {
         let ignored = Vec::new();
         self.apply(
             Event::CodeSuspended { ignored, resumes }.of(self.reply.code, self.reply.attempt),
         )
     }
 
-    /// Applies the pending decision. Returns `Dropped` if it was not applied or has ended the function's attempt, so
+    /// Applies the pending decision. Returns `CutShort` if it was not applied or has ended the function's attempt, so
     /// that `?` skips the rest of the entry.
-    pub(super) fn commit(&mut self) -> Result<(), Dropped> {
+    pub(super) fn commit(&mut self) -> Result<(), CutShort> {
         let is_applied = self.run.commit(self.cx);
         let goes_on =
             is_applied && self.run.status_of(self.reply.code) == Some(StepStatus::Running);
-        goes_on.then_some(()).ok_or(Dropped)
+        goes_on.then_some(()).ok_or(CutShort)
     }
 
     /// Fails the function for good, and with it the workflow.
-    pub(super) fn fail(&mut self, error: ToolError) -> Result<(), Dropped> {
+    pub(super) fn fail(&mut self, error: ToolError) -> Result<(), CutShort> {
         self.apply(failed(self.reply.code, self.reply.attempt, error))
     }
 
     /// Ends the running attempt of the function or of a local call.
-    pub(super) fn report(&mut self, step: StepIndex, outcome: Outcome) -> Result<(), Dropped> {
+    pub(super) fn report(&mut self, step: StepIndex, outcome: Outcome) -> Result<(), CutShort> {
         let took = self.attempt_time(step);
         self.run.reported(self.cx, step, outcome, took);
         self.commit()
@@ -281,7 +281,7 @@ impl<'l> Deciding<'_, 'l> {
         step: StepIndex,
         output: Option<&Json>,
         error: Option<&CallError>,
-    ) -> Result<(), Dropped> {
+    ) -> Result<(), CutShort> {
         // Agent frameworks swallow the errors of model requests, so code that returns after one may have an incomplete
         // result.
         if error.is_none() {
@@ -293,7 +293,7 @@ impl<'l> Deciding<'_, 'l> {
 
     /// Ends the attempt of a local call with its result. Returns whether the record now has exactly the output that was
     /// sent.
-    fn take_result(&mut self, result: &LocalResult) -> Result<bool, Dropped> {
+    fn take_result(&mut self, result: &LocalResult) -> Result<bool, CutShort> {
         let record = self.record()?;
         // A result counts only for the attempt that produced it.
         let Some((step, _)) = record
@@ -331,7 +331,7 @@ impl<'l> Deciding<'_, 'l> {
 
     /// Records a value that the function must get again in each replay, such as a time or a random number, unless the
     /// record has it already.
-    fn take_value(&mut self, drawn: &RecordedValue) -> Result<(), Dropped> {
+    fn take_value(&mut self, drawn: &RecordedValue) -> Result<(), CutShort> {
         let record = self.record()?;
         match ValueId::unpack(&drawn.id) {
             // This is no value to record: the SDK is reporting which recorded waits the function has got past.
@@ -372,7 +372,7 @@ impl<'l> Deciding<'_, 'l> {
     }
 
     /// Ends the attempt of a function that has nothing to do until one of its calls ends or can start.
-    fn suspend(&mut self, entry: &WorkflowEntry) -> Result<(), Dropped> {
+    fn suspend(&mut self, entry: &WorkflowEntry) -> Result<(), CutShort> {
         // If new code has replaced a result that a person was asked about, this may ask again or hold the function.
         self.review(entry, false)?;
         self.serving().warn_of_unused(&None);
@@ -431,7 +431,7 @@ impl<'l> Deciding<'_, 'l> {
 
     /// Handles a function that has returned or raised. Before that end is accepted, an outage can cause another
     /// attempt, and the guard against repeated effects can hold the function for a person.
-    fn end(&mut self, end: &WorkflowEnd, entry: &WorkflowEntry) -> Result<(), Dropped> {
+    fn end(&mut self, end: &WorkflowEnd, entry: &WorkflowEntry) -> Result<(), CutShort> {
         let code = self.reply.code;
         if self.waits_for_provider(code, end.error.is_some())? {
             return Ok(());

@@ -7,7 +7,7 @@
 
 use std::collections::BTreeSet;
 
-use super::entry::{Deciding, Dropped};
+use super::entry::{CutShort, Deciding};
 use crate::event::Event;
 use crate::ids::StepIndex;
 use crate::run::state::workflows::Stage;
@@ -15,7 +15,7 @@ use crate::workflow::WorkflowEntry;
 
 impl Deciding<'_, '_> {
     /// Puts back the messages of an inbox call that its function cancelled too late.
-    pub(super) fn return_cancelled(&mut self, step: StepIndex) -> Result<(), Dropped> {
+    pub(super) fn return_cancelled(&mut self, step: StepIndex) -> Result<(), CutShort> {
         match self.run.facts.workflows.inbox.has_messages(step) {
             true => self.return_messages(step),
             false => Ok(()),
@@ -23,7 +23,7 @@ impl Deciding<'_, '_> {
     }
 
     /// When a function returns, puts back the messages of the calls whose results it did not read.
-    pub(super) fn return_unread(&mut self, entry: &WorkflowEntry) -> Result<(), Dropped> {
+    pub(super) fn return_unread(&mut self, entry: &WorkflowEntry) -> Result<(), CutShort> {
         let (run, record) = (&*self.run, self.record()?);
         let mut unread = Vec::from_iter(run.facts.workflows.inbox.calls_with_messages());
         if unread.is_empty() {
@@ -45,7 +45,7 @@ impl Deciding<'_, '_> {
         (unread.into_iter()).try_for_each(|step| self.return_messages(step))
     }
 
-    fn return_messages(&mut self, step: StepIndex) -> Result<(), Dropped> {
+    fn return_messages(&mut self, step: StepIndex) -> Result<(), CutShort> {
         self.apply(self.run.about(step, Event::MessagesReturned))
     }
 }

@@ -15,7 +15,7 @@
 
 use std::time::Duration;
 
-use super::entry::{Deciding, Dropped};
+use super::entry::{CutShort, Deciding};
 use crate::event::{Event, Fact, Guard, Note, WaitKind};
 use crate::ids::StepIndex;
 use crate::plan::Delivery;
@@ -43,7 +43,7 @@ impl Deciding<'_, '_> {
         &mut self,
         ending: StepIndex,
         has_raised: bool,
-    ) -> Result<bool, Dropped> {
+    ) -> Result<bool, CutShort> {
         let Some(outage) = (self.run).outage_for(self.workflow, ending, has_raised, self.cx.now)
         else {
             return Ok(false);
@@ -51,7 +51,7 @@ impl Deciding<'_, '_> {
         // If these errors stayed followed, the next attempt would get them from the record, and never find out that
         // the provider is back.
         for step in outage.forgotten {
-            let call = self.run.recorded_call(step).ok_or(Dropped)?;
+            let call = self.run.recorded_call(step).ok_or(CutShort)?;
             self.note(&Note::ErrorForgotten(call.id.clone()))?;
         }
         let cause = self.run.final_error(outage.failed);

@@ -23,7 +23,7 @@ mod position;
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use super::entry::{Deciding, Dropped};
+use super::entry::{CutShort, Deciding};
 use super::request::Request;
 use crate::event::{Divergence, Event, Note, RecordedCall, Resolution, Unmet};
 use crate::ids::StepIndex;
@@ -230,7 +230,7 @@ impl Deciding<'_, '_> {
     /// Checks the questions that the function has reached for replaced results. If new code has replaced one, this may
     /// hold the function, or ask again and restart it. `acts` means that the function is about to cause an effect or to
     /// ask.
-    pub(super) fn review(&mut self, entry: &WorkflowEntry, acts: bool) -> Result<(), Dropped> {
+    pub(super) fn review(&mut self, entry: &WorkflowEntry, acts: bool) -> Result<(), CutShort> {
         // Without a note about any call, no result can have been replaced, which is the common case. A stopped
         // workflow makes no new calls, and a rehearsal does this check when it computes its verdict.
         let is_exempt = self.record()?.subjects.usage.is_empty()
@@ -256,7 +256,7 @@ impl Deciding<'_, '_> {
             // entry again as a final one.
             Some(Consequence::Ask(_)) if entry.tentative => {
                 self.reply.status = AnswerStatus::Diverges;
-                Err(Dropped)
+                Err(CutShort)
             }
             // The notes come first, so that the new questions count as being about the new results. The function may
             // have read the old answer already, so it has to start over.
@@ -286,7 +286,7 @@ impl Deciding<'_, '_> {
 
     /// When an inner workflow that has asked a person returns, notes that fact in its caller's record. A fork copies
     /// only the call's result, and could not tell otherwise that a question was inside.
-    pub(super) fn tell_of_questions(&mut self) -> Result<(), Dropped> {
+    pub(super) fn tell_of_questions(&mut self) -> Result<(), CutShort> {
         let record = self.record()?;
         let call = record
             .versions
@@ -302,7 +302,7 @@ impl Deciding<'_, '_> {
         &mut self,
         entry: &WorkflowEntry,
         requests: &[Option<Request>],
-    ) -> Result<(), Dropped> {
+    ) -> Result<(), CutShort> {
         let requests = || requests.iter().flatten();
         if !entry.unreached.is_empty()
             && let Some(position) = Position::of(self.run, self.workflow, &entry.unreached)
@@ -317,19 +317,19 @@ impl Deciding<'_, '_> {
     }
 
     /// Notes which results the function has used or left unused, for the questions that are asked next.
-    fn note_usage(&mut self, entry: &WorkflowEntry) -> Result<(), Dropped> {
+    fn note_usage(&mut self, entry: &WorkflowEntry) -> Result<(), CutShort> {
         let position = Position::of(self.run, self.workflow, &entry.unreached);
         let notes = position.map(|it| it.notes_of_usage()).unwrap_or_default();
         notes.iter().try_for_each(|note| self.note(note))
     }
 
     /// Asks a question again as a new step with the same call id, so that old answers and links no longer count.
-    fn ask_again(&mut self, question: StepIndex, reason: Arc<str>) -> Result<(), Dropped> {
+    fn ask_again(&mut self, question: StepIndex, reason: Arc<str>) -> Result<(), CutShort> {
         if let Err(error) = self.run.check_steps(1, self.cx.limits) {
             return self.fail(error);
         }
-        let old = self.run.recorded_call(question).ok_or(Dropped)?;
-        let (words, _) = old.step.rsplit_once('.').ok_or(Dropped)?;
+        let old = self.run.recorded_call(question).ok_or(CutShort)?;
+        let (words, _) = old.step.rsplit_once('.').ok_or(CutShort)?;
         let number = self.record()?.numbers.get(words).map_or(1, |last| last + 1);
         let call = Arc::new(RecordedCall {
             step: format!("{words}.{number}").into(),

@@ -1,7 +1,7 @@
 //! Reads from a function's entries what `run/waits/one_by_one.rs` has to know: when the function is ready for its next
 //! signal, and which signals it will not read.
 
-use super::entry::{Deciding, Dropped};
+use super::entry::{CutShort, Deciding};
 use crate::event::{AddedEvent, Note};
 use crate::ids::{Seq, StepIndex};
 use crate::run::state::drops::Blocked;
@@ -9,7 +9,7 @@ use crate::workflow::{DROPPING_RULES, WorkflowEntry};
 
 impl Deciding<'_, '_> {
     /// Notes whether the function is blocked, once the calls of its entry are added.
-    pub(super) fn note_blocked(&mut self, entry: &WorkflowEntry) -> Result<(), Dropped> {
+    pub(super) fn note_blocked(&mut self, entry: &WorkflowEntry) -> Result<(), CutShort> {
         let goes_on = entry.end.is_none() && !entry.suspend;
         let after = match entry.rules {
             // An earlier SDK never says that it is blocked, and gets its signals as they come.
@@ -37,7 +37,7 @@ impl Deciding<'_, '_> {
     }
 
     /// Returns the latest signal if the function suspends or ends without having made its wait, as changed code may.
-    pub(super) fn return_skipped_signal(&mut self, entry: &WorkflowEntry) -> Result<(), Dropped> {
+    pub(super) fn return_skipped_signal(&mut self, entry: &WorkflowEntry) -> Result<(), CutShort> {
         let record = self.record()?;
         let Some(latest) = record.latest_signal.filter(|it| !it.has_arrived) else {
             return Ok(());
@@ -52,7 +52,7 @@ impl Deciding<'_, '_> {
     }
 
     /// Puts back the signal that has ended this wait, if there is one.
-    pub(super) fn return_signal(&mut self, wait: StepIndex) -> Result<(), Dropped> {
+    pub(super) fn return_signal(&mut self, wait: StepIndex) -> Result<(), CutShort> {
         match self.run.may_return_signal(wait) {
             true => self.apply(self.run.added(wait, AddedEvent::SignalReturned {})),
             false => Ok(()),

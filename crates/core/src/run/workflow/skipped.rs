@@ -121,7 +121,7 @@ impl Run {
         }
     }
 
-    /// Those of an entry's `if_cancelled` that are due and that the run lacks, because it had ended before the entry.
+    /// The warnings in an entry's `if_cancelled` that are due, and that the run lacks because it ended before the entry.
     #[doc(hidden)]
     pub fn late_warnings(
         &self,

@@ -3,7 +3,7 @@
 //! The function sends the state in the same message as its return value, and both are stored together. A state that is
 //! too large, or that has no thread to go to, fails the function instead.
 
-use super::entry::{Deciding, Dropped};
+use super::entry::{CutShort, Deciding};
 use super::request::check_depth;
 use crate::event::Event;
 use crate::json::Json;
@@ -12,7 +12,7 @@ use crate::tool::ToolError;
 
 impl Deciding<'_, '_> {
     /// Records the state with which a function has returned, or fails the function.
-    pub(super) fn take_state(&mut self, state: Option<&Json>) -> Result<(), Dropped> {
+    pub(super) fn take_state(&mut self, state: Option<&Json>) -> Result<(), CutShort> {
         let code = self.reply.code;
         let has_thread = self.run.thread_of_function(code).is_some();
         let Some(state) = state else {
