@@ -182,13 +182,15 @@ async fn post_resume(
 }
 
 /// Repeats the undos of a failed or cancelled run that have failed, or starts those that it has kept back.
+///
+/// Of a completed run, it repeats the clean-ups that have failed.
 #[utoipa::path(
     post, path = "/runs/{id}/undo", tag = "runs", operation_id = "undo_run",
     params(("id" = String, Path, format = "uuid", description = "The run")),
     request_body(content = Option<UndoOptions>, content_type = "application/json"),
     responses(
         (status = ACCEPTED, body = Run, description = "The undos run, in a new round"),
-        (status = CONFLICT, body = crane_api_types::ApiError, description = "The run has not failed, has nothing left to undo, or would repeat the undos in details.possible_effects"),
+        (status = CONFLICT, body = crane_api_types::ApiError, description = "The run has not ended, has nothing left to undo, or would repeat the undos in details.possible_effects"),
     ),
 )]
 async fn post_undo(

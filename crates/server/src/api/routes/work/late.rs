@@ -49,7 +49,8 @@ async fn post_timeout(
 
 /// Keeps the result of an at-most-once call whose attempt is over, in the `late_results` of its run.
 ///
-/// An output settles a call that is in doubt; otherwise the run does not change. Repeating the request is harmless.
+/// It also takes the result of a call with an undo. An output settles a call that is in doubt, and goes to an undo that
+/// has not begun; otherwise the run does not change. Repeating the request is harmless.
 #[utoipa::path(
     post, path = "/work/{task}/late", tag = "workers", operation_id = "send_late_result",
     params(("task" = String, Path, description = "The task")),
