@@ -1,12 +1,15 @@
 //! The invariants that the simulation checks for every workload, and helpers that wait with a deadline.
 
 pub(crate) mod bank;
+pub(crate) mod drops;
 pub(crate) mod excuses;
 pub(crate) mod journal;
 pub(crate) mod ledger;
 pub(crate) mod outcomes;
 pub(crate) mod rewinds;
+pub(crate) mod signals;
 mod situations;
+mod undos;
 
 use std::fmt::Display;
 

@@ -6,6 +6,7 @@ mod controls;
 mod erasure;
 mod outages;
 mod partitions;
+mod races;
 mod undos;
 
 use futures_util::future::BoxFuture;
@@ -40,6 +41,9 @@ pub(crate) const SCRIPTS: &[Script] = scripts![
     outages::a_conversation_outlasts_failed_reads,
     outages::a_daily_budget_outlasts_failed_reads,
     partitions::workers_get_tasks_across_a_cut_link,
+    races::a_lost_signal_is_found => "has lost a signal",
+    races::a_step_under_a_dropped_call_is_found => "under a dropped call",
+    races::an_undo_beside_its_body_is_found => "while its body runs",
     undos::a_late_result_outlasts_the_undo,
     undos::a_payment_that_no_worker_took_is_not_refunded,
 ];

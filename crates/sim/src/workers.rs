@@ -17,7 +17,8 @@ use crate::checks::ledger::Service;
 use crate::cluster::http::Request;
 use crate::world::scheduler::Process;
 use crate::world::{DATABASE, Global, Machine, Millis, below, setup, sleep};
-pub(crate) use attempt::Attempt;
+use attempt::RacingFunction;
+pub(crate) use attempt::{Attempt, End, Racer, Sdk, WORK};
 pub(crate) use session::Worker;
 
 /// The code of a workflow. It returns `None` as soon as its attempt is over.
@@ -46,6 +47,11 @@ pub(crate) enum Program {
         names: &'static [&'static str],
         function: Function,
     },
+    /// Workflows whose calls race.
+    Racing {
+        names: &'static [&'static str],
+        function: RacingFunction,
+    },
     /// The workflow `payout` and the tools among `names`, which pay at the simulated bank. The tools `wire` and `giro`
     /// have a `reconcile` function that looks up whether a payment was made, and `cheque` has none.
     Payer {
@@ -59,7 +65,9 @@ impl Program {
         match self {
             Self::Tool { service, .. } => vec![service.name],
             Self::Workflow { name, .. } => vec![name],
-            Self::Workflows { names, .. } | Self::Payer { names, .. } => names.to_vec(),
+            Self::Workflows { names, .. }
+            | Self::Racing { names, .. }
+            | Self::Payer { names, .. } => names.to_vec(),
         }
     }
 
@@ -77,7 +85,10 @@ impl Program {
                 json!({ "reconcile": "look_up", "timeout": format!("{}ms", bank::TIMEOUT) })
             }
             Self::Payer { .. } if name == "cheque" => json!({ "idempotent": false }),
-            Self::Payer { .. } | Self::Workflow { thread: None, .. } | Self::Workflows { .. } => {
+            Self::Payer { .. }
+            | Self::Workflow { thread: None, .. }
+            | Self::Workflows { .. }
+            | Self::Racing { .. } => {
                 json!({ "workflow": {} })
             }
             Self::Workflow { thread, .. } => json!({ "workflow": { "thread": { "key": thread } } }),

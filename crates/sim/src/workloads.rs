@@ -12,6 +12,7 @@ pub(crate) mod payments;
 mod payouts;
 pub(crate) mod proxy;
 mod queues;
+pub(crate) mod races;
 mod reminders;
 mod restores;
 mod runs;
@@ -48,6 +49,7 @@ pub(crate) enum Workload {
     Rates,
     Orders,
     Claims,
+    Races,
     Threads,
     Diaries,
     Chats,
@@ -86,6 +88,7 @@ impl Workload {
             Self::Rates => queues::rates().boxed(),
             Self::Orders => orders::run().boxed(),
             Self::Claims => claims::run().boxed(),
+            Self::Races => races::run().boxed(),
             Self::Threads => threads::run().boxed(),
             Self::Diaries => diaries::run().boxed(),
             Self::Chats => chats::run().boxed(),

@@ -7,7 +7,7 @@
 use crane_core::{Round, RunId, StepIndex, StepStatus};
 
 use super::excuses::Culprit;
-use super::{Situation, journal};
+use super::{Situation, journal, undos};
 use crate::world::scheduler::Process;
 use crate::world::{DATABASE, Global, Machine, Millis, ensure, fail, note, now, setup, sleep};
 
@@ -88,6 +88,7 @@ impl Service {
         };
         self.check_repeat(&call);
         self.check_cap(&call);
+        undos::check(&call, address);
         let receipt = Open(CALLS.with(|calls| {
             calls.push(call);
             calls.len() - 1

@@ -37,6 +37,8 @@ pub(crate) enum Profile {
     Takeover,
     /// A node stays dead, or a link stays cut.
     Degraded,
+    /// Workflows that drop calls, race signals, and undo steps whose bodies go on.
+    Drops,
     /// All workloads at once, for a few seconds.
     Everything,
     /// Payments, while the database loses acknowledged writes. This profile runs only when it is requested by name.
@@ -104,6 +106,7 @@ impl Profile {
                 vec![WorkerKill, WorkerPause, pick(&[Kill, Ambush]), pick(FAULTS)],
                 vec![Payouts],
             ),
+            Self::Drops => (faults_of_drops(), vec![Races]),
             Self::Rewinds => (
                 vec![
                     Rewind,
@@ -185,7 +188,7 @@ impl Profile {
                 fault_gap: 8_000,
                 ..usual
             },
-            Self::Ledger => Setup {
+            Self::Ledger | Self::Drops => Setup {
                 nodes: pick(&[1, 2, 3]),
                 task_lease: 8_000,
                 ..usual
@@ -219,6 +222,11 @@ impl Profile {
             _ => usual,
         }
     }
+}
+
+fn faults_of_drops() -> Vec<Fault> {
+    let of_worker = pick(&[WorkerKill, WorkerPause]);
+    vec![of_worker, pick(&[Kill, Ambush, Drain]), pick(FAULTS)]
 }
 
 fn sometimes_crowded(setup: &Setup) -> Setup {

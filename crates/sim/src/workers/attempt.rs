@@ -2,6 +2,9 @@
 //! node in messages called *entries* (sdks/workflow-entries.md), and gets back the *record* of its calls so far. *News*
 //! is the node's signal that the record changed.
 
+mod bodies;
+mod racer;
+
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
@@ -14,6 +17,8 @@ use crate::checks::ledger::Service;
 use crate::cluster::client::{items, run_id, text};
 use crate::cluster::http::Request;
 use crate::world::{Millis, below, fail, one_in, sleep};
+pub(crate) use bodies::WORK;
+pub(crate) use racer::{Racer, RacingFunction, Sdk};
 
 /// The output of a call, or its error.
 pub(crate) type End = Result<Value, Value>;
@@ -23,6 +28,8 @@ pub(crate) struct Attempt {
     pub(crate) task: Value,
     worker: Arc<Worker>,
     news: Arc<Notify>,
+    /// The version of the rules that its entries name, if any.
+    rules: Option<u8>,
     entries: u64,
     after: Value,
     /// The latest item of the record for each call, by the call's id.
@@ -36,6 +43,7 @@ impl Attempt {
             task,
             worker,
             news,
+            rules: None,
             entries: 0,
             after: json!(0),
             record: BTreeMap::new(),
@@ -177,6 +185,9 @@ impl Attempt {
             json!(self.entries),
             self.after.clone(),
         );
+        if let Some(rules) = self.rules {
+            entry["rules"] = json!(rules);
+        }
         let request = Request::post(
             "work/calls",
             json!({ "session": self.worker.session, "entries": [entry] }),
@@ -193,7 +204,10 @@ impl Attempt {
         self.after = answer["after"].clone();
         for mut item in items(&answer["record"]).to_vec() {
             if item["same"] == true {
-                item["output"] = entry["results"][0]["output"].clone();
+                let sent = items(&entry["results"])
+                    .iter()
+                    .find(|it| it["id"] == item["id"]);
+                item["output"] = sent.map_or(Value::Null, |sent| sent["output"].clone());
             }
             self.record.insert(text(&item["id"]).to_owned(), item);
         }

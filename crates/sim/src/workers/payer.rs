@@ -72,7 +72,7 @@ fn result(mut sent: Value, end: End) -> Value {
     sent
 }
 
-async fn send_late(task: &str, mut sent: Value, end: End) {
+pub(super) async fn send_late(task: &str, mut sent: Value, end: End) {
     match end {
         Ok(output) => sent["output"] = output,
         Err(message) => sent["error"] = json!(message),

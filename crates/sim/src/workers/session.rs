@@ -9,7 +9,7 @@ use crane_core::RunId;
 use serde_json::{Value, json};
 use tokio::sync::{Notify, watch};
 
-use super::{Attempt, Program, payer, task};
+use super::{Attempt, Program, Racer, payer, task};
 use crate::checks::excuses::{self, Culprit};
 use crate::cluster::client::{items, run_id, text};
 use crate::cluster::http::{Broken, Request};
@@ -93,9 +93,10 @@ impl Worker {
         let mut body = json!({ "tools": self.program.names(), "slots": 0, "wait": "1500ms", "holding": holding });
         let (member, slots) = match self.program {
             Program::Tool { slots, .. } => ("slots", slots),
-            Program::Workflow { .. } | Program::Workflows { .. } | Program::Payer { .. } => {
-                ("workflow_slots", FUNCTIONS)
-            }
+            Program::Workflow { .. }
+            | Program::Workflows { .. }
+            | Program::Racing { .. }
+            | Program::Payer { .. } => ("workflow_slots", FUNCTIONS),
         };
         let slots = if *self.is_stopping.borrow() { 0 } else { slots };
         body[member] = json!(slots.saturating_sub(holding.len()));
@@ -190,6 +191,9 @@ impl Worker {
                     Program::Tool { service, .. } => task::carry_out(&worker, service, &task).await,
                     Program::Payer { .. } if task["workflow"].is_null() => {
                         payer::carry_out(&worker, &task).await
+                    }
+                    Program::Racing { function, .. } => {
+                        Racer::run(Attempt::new(worker.clone(), task, news), function).await
                     }
                     Program::Payer { function, .. }
                     | Program::Workflow { function, .. }

@@ -1,0 +1,110 @@
+//! The bodies of local calls that run beside their function. None of them can be interrupted, so a body may outlast its
+//! timeout, its call and its attempt. It is then *overdue*, and its output becomes a late result.
+
+use std::collections::BTreeMap;
+use std::sync::{Arc, OnceLock};
+
+use serde_json::{Value, json};
+
+use super::Attempt;
+use crate::checks::ledger::Service;
+use crate::cluster::client::text;
+use crate::workers::payer::send_late;
+use crate::world::{Millis, now};
+
+/// The service that each body calls, for `input.time` milliseconds.
+pub(crate) const WORK: Service = Service::idempotent("work");
+
+/// The bodies that have begun and are not reported yet, by the ids of their calls.
+#[derive(Default)]
+pub(super) struct Bodies(BTreeMap<String, Body>);
+
+struct Body {
+    attempt: Value,
+    deadline: Option<Millis>,
+    is_overdue: bool,
+    receipt: Arc<OnceLock<usize>>,
+}
+
+impl Bodies {
+    /// Begins the body of a call, and wakes the function when it returns.
+    pub(super) fn begin(&mut self, function: &Attempt, call: &Value, start: &Value) {
+        let timeout = call["options"]["timeout"].as_str();
+        let timeout = timeout.and_then(|it| it.strip_suffix("ms")?.parse::<Millis>().ok());
+        let body = Body {
+            attempt: start["attempt"].clone(),
+            deadline: timeout.map(|timeout| now() + timeout),
+            is_overdue: false,
+            receipt: Arc::default(),
+        };
+        let (run, news, receipt) = (
+            function.run_id(),
+            function.news.clone(),
+            body.receipt.clone(),
+        );
+        let (time, start) = (call["input"]["time"].as_u64().unwrap_or(0), start.clone());
+        self.0.insert(text(&call["id"]).to_owned(), body);
+        function.worker.process.spawn(async move {
+            let number = WORK
+                .call(run, text(&start["step"]), text(&start["key"]), time)
+                .await;
+            receipt.get_or_init(|| number);
+            news.notify_one();
+        });
+    }
+
+    pub(super) fn is_empty(&self) -> bool {
+        self.0.is_empty()
+    }
+
+    /// Whether a body runs whose call still expects its result.
+    pub(super) fn is_working(&self) -> bool {
+        self.0.values().any(|body| !body.is_overdue)
+    }
+
+    pub(super) fn overdue(&self) -> Vec<&String> {
+        let overdue = self.0.iter().filter(|(_, body)| body.is_overdue);
+        overdue.map(|(id, _)| id).collect()
+    }
+
+    pub(super) fn next_deadline(&self) -> Option<Millis> {
+        let working = self.0.values().filter(|body| !body.is_overdue);
+        working.filter_map(|body| body.deadline).min()
+    }
+
+    /// Marks the bodies of the calls that the node has ended as overdue. Returns whether that has changed one.
+    pub(super) fn abandon(&mut self, has_ended: impl Fn(&str) -> bool) -> bool {
+        let mut has_changed = false;
+        for (_, body) in self.0.iter_mut().filter(|(id, _)| has_ended(id)) {
+            has_changed |= !std::mem::replace(&mut body.is_overdue, true);
+        }
+        has_changed
+    }
+
+    /// Returns the results of the bodies that have returned or timed out, and sends those that are late.
+    pub(super) async fn collect(&mut self, task: &str) -> Vec<Value> {
+        let mut results = Vec::new();
+        for (id, mut body) in std::mem::take(&mut self.0) {
+            let attempt = &body.attempt;
+            match body.receipt.get().copied() {
+                Some(receipt) if body.is_overdue => {
+                    let late = json!({ "call": id, "attempt": attempt });
+                    send_late(task, late, Ok(json!(receipt))).await;
+                }
+                Some(receipt) => {
+                    results.push(json!({ "id": id, "attempt": attempt, "output": receipt }))
+                }
+                None => {
+                    if !body.is_overdue && body.deadline.is_some_and(|at| at <= now()) {
+                        results.push(
+                            json!({ "id": id, "attempt": attempt, "error": { "kind": "timeout" } }),
+                        );
+                        body.is_overdue = true;
+                    }
+                    self.0.insert(id, body);
+                }
+            }
+        }
+        results
+    }
+}
