@@ -1,11 +1,14 @@
 //! A function as an SDK runs it, for the random test: branches that make calls side by side, whose inputs depend on the
 //! order in which earlier calls have ended.
 
+pub(super) mod races;
+
+use self::races::Racing;
 use super::client::{Asking, opening_of};
 use super::random::{Dice, Rules};
 use super::*;
 use crate::workflow::{
-    AnswerStatus, Call, CallResult, End, Item, LocalStart, RaisedError, RaisedKind,
+    AnswerStatus, Call, CallError, Item, LocalResult, LocalStart, RaisedKind, WorkflowEnd,
 };
 
 /// What a branch does next.
@@ -14,6 +17,8 @@ struct Op {
     /// A label that stays the same in every attempt, so that a second effect can be told from another call.
     label: String,
     kind: usize,
+    /// The kind of the call that it races with.
+    rival: Option<usize>,
 }
 
 const ONCE: usize = 0;
@@ -23,11 +28,17 @@ const SLEEP: usize = 3;
 const APPROVED: usize = 4;
 const UNDONE: usize = 5;
 const CHILD: usize = 6;
+const PLAIN: usize = 7;
 const KINDS: usize = 9;
 /// A request to a model, which comes before each other operation of a program with models.
 const MODEL: usize = KINDS;
 /// An approval, which only the second version of a program has. Its branch ends if it is rejected.
 const ASK: usize = KINDS + 1;
+// Only programs with drops have the next four kinds.
+const SIGNAL: usize = KINDS + 2;
+const TIMER: usize = KINDS + 3;
+const INTERRUPTIBLE: usize = KINDS + 4;
+const CLEANED: usize = KINDS + 5;
 /// In a turn of a thread, these are inbox calls. The function cancels the second kind once it has ended.
 const INBOX: [usize; 2] = [SLEEP, KINDS - 1];
 /// The label of that kind.
@@ -39,6 +50,8 @@ struct Branch {
     /// The attempt of the local call whose body it is.
     body_of: Option<LocalStart>,
     awaits: Option<Call>,
+    /// The call that races with the awaited one. The first to end wins, and the other is dropped.
+    rival: Option<Call>,
     /// Its request, while that has no answer.
     asking: Option<Asking>,
     /// Whether that request goes to the second model.
@@ -53,13 +66,15 @@ impl Branch {
             let request = rules.models.map(|_| Op {
                 label: format!("{}_request", op.label),
                 kind: MODEL,
+                rival: None,
             });
-            std::iter::once(op).chain(request)
+            std::iter::once(op.with_race(rules)).chain(request)
         };
         Self {
             ops: ops.into_iter().flat_map(with_request).collect(),
             body_of,
             awaits: None,
+            rival: None,
             asking: None,
             is_falling_back: false,
             said: None,
@@ -86,14 +101,16 @@ pub(super) struct Function {
     answered: BTreeSet<String>,
     /// The local calls that have started and make no calls themselves.
     pub(super) bodies: Vec<(LocalStart, String)>,
-    pub(super) entry: Entry,
+    pub(super) entry: WorkflowEntry,
     pub(super) has_news: bool,
+    pub(super) racing: Racing,
 }
 
 fn ops(label: &str, count: usize, kinds: usize, dice: &mut Dice) -> Vec<Op> {
     let op = |number| Op {
         label: format!("{label}_{number}"),
         kind: dice.below(kinds),
+        rival: None,
     };
     (0..count).map(op).collect()
 }
@@ -115,6 +132,7 @@ impl Function {
                     ops.push(Op {
                         label: name,
                         kind: ASK,
+                        rival: None,
                     });
                 }
             }
@@ -132,11 +150,12 @@ impl Function {
             is_deferring: false,
             answered,
             bodies: Vec::new(),
-            entry: Entry {
+            entry: WorkflowEntry {
                 proxy: rules.models.map(|models| opening_of(start.attempt, models)),
-                ..Entry::default()
+                ..WorkflowEntry::default()
             },
             has_news: true,
+            racing: Racing::new(rules, start),
         }
     }
 
@@ -172,6 +191,7 @@ impl Function {
                 json!({"tool": "orders.refund", "input": {"id": op.label}}),
             ),
             CHILD => json!({"workflow": "audit"}),
+            SIGNAL..=CLEANED => self.racing_call(op),
             _ => local("", &op.label),
         };
         call["id"] = json!(format!("{:?} {input}", parent.map(|parent| &parent.id)));
@@ -196,11 +216,16 @@ impl Function {
                 }
                 continue;
             };
-            if self.record.get(&call.id).is_none_or(|item| item.again) {
-                self.entry.calls.push(call.clone());
+            let rival = branch.ops.last().and_then(Op::rival);
+            let rival = rival.map(|op| self.call(&op, branch));
+            for call in std::iter::once(&call).chain(&rival) {
+                if self.record.get(&call.id).is_none_or(|item| item.again) {
+                    self.entry.calls.push(call.clone());
+                }
+                self.made.insert(call.id.clone());
             }
-            self.made.insert(call.id.clone());
-            self.branches[position].awaits = Some(call);
+            let branch = &mut self.branches[position];
+            (branch.awaits, branch.rival) = (Some(call), rival);
         }
     }
 
@@ -208,31 +233,22 @@ impl Function {
     fn run(&mut self) {
         loop {
             self.make_calls();
-            let ended = self
-                .branches
-                .iter()
-                .enumerate()
-                .filter_map(|(position, branch)| {
-                    let item = self.record.get(&branch.awaits.as_ref()?.id)?;
-                    Some((
-                        item.seq.map(|seq| self.rules.keeps_order.then_some(seq))?,
-                        position,
-                        item.error.clone(),
-                    ))
-                });
-            let Some((_, position, error)) =
-                ended.min_by_key(|(seq, position, _)| (*seq, *position))
-            else {
+            let Some((position, call)) = self.first_ended() else {
                 return;
             };
+            if self.waits_again(&call) {
+                continue;
+            }
+            let error = self.record[&call.id].error.as_ref();
             let is_fatal = error.is_some_and(|error| &*error.message == "fatal");
             // An SDK hands over the recorded answers of models that came before the error.
             self.is_deferring = is_fatal && !self.has_raised && self.unsent(true).is_some();
             if self.is_deferring {
                 return;
             }
+            let learned = self.end_race(position, &call);
             let branch = &mut self.branches[position];
-            let (op, call) = (branch.ops.pop().unwrap(), branch.awaits.take().unwrap());
+            let op = branch.ops.pop().unwrap();
             let is_given_up = call.name.as_deref() == Some(GIVEN_UP);
             self.entry.cancel.extend(is_given_up.then_some(call.id));
             if op.kind == ASK {
@@ -240,9 +256,26 @@ impl Function {
             }
             if branch.body_of.is_none() {
                 self.has_raised |= is_fatal;
-                self.ended.push(op.label);
+                self.ended.push(op.label + &learned);
             }
         }
+    }
+
+    /// The awaited call that has ended first, and the position of its branch.
+    fn first_ended(&self) -> Option<(usize, Call)> {
+        let branches = self.branches.iter().enumerate();
+        let calls =
+            branches.flat_map(|(position, it)| it.calls().map(move |call| (position, call)));
+        let ended = calls.filter_map(|(position, call)| {
+            let seq = self
+                .record
+                .get(&call.id)?
+                .seq
+                .filter(|_| self.may_read(call))?;
+            Some((self.rules.keeps_order.then_some(seq), position, call))
+        });
+        let (_, position, call) = ended.min_by_key(|(seq, position, _)| (*seq, *position))?;
+        Some((position, call.clone()))
     }
 
     /// The first branch with a request to send, or with one that the record answers.
@@ -316,14 +349,19 @@ impl Function {
 
     /// Ends the body of a local call.
     pub(super) fn report(&mut self, start: &LocalStart, error: Option<(RaisedKind, &str)>) {
-        self.entry.results.push(CallResult {
+        // A body whose call the run has ended has no result, but the function may have waited for it.
+        if self.has_ended(&start.id) {
+            self.has_news = true;
+            return;
+        }
+        self.entry.results.push(LocalResult {
             id: start.id.clone(),
             attempt: start.attempt,
             output: Some(Json::from_value(&json!(start.step))),
-            error: error.map(|(kind, message)| RaisedError {
+            error: error.map(|(kind, message)| CallError {
                 kind,
                 message: Some(message.into()),
-                ..RaisedError::default()
+                ..CallError::default()
             }),
             changes: None,
             ahead: false,
@@ -345,17 +383,19 @@ impl Function {
             && self.entry.calls.is_empty()
             && self.entry.results.is_empty()
             && self.entry.cancel.is_empty()
+            && self.entry.drop.is_empty()
+            && !self.owes_entry()
             && self.entry.end.is_none()
     }
 
     /// The next entry.
-    pub(super) fn take_entry(&mut self, suspend: bool) -> Entry {
-        let next = Entry {
+    pub(super) fn take_entry(&mut self, suspend: bool) -> WorkflowEntry {
+        let next = WorkflowEntry {
             n: self.entry.n + 1,
             after: self.entry.after,
-            ..Entry::default()
+            ..WorkflowEntry::default()
         };
-        let mut entry = Entry {
+        let mut entry = WorkflowEntry {
             suspend,
             ..std::mem::replace(&mut self.entry, next)
         };
@@ -368,6 +408,7 @@ impl Function {
             .filter(|_| self.rules.has_guard)
             .map(|item| item.id.clone())
             .collect();
+        self.add_rules(&mut entry);
         self.has_news = false;
         entry
     }
@@ -378,6 +419,7 @@ impl Function {
             return false;
         }
         self.entry.after = answer.after;
+        self.note_signals(&answer);
         let again = answer.record.iter().filter(|item| item.again);
         let again = Vec::from_iter(again.map(|item| item.id.clone()));
         for item in answer.record {
@@ -393,11 +435,10 @@ impl Function {
                 },
             );
         }
+        self.close_ended_bodies();
         let awaited = |id: &Arc<str>| {
-            self.branches
-                .iter()
-                .filter_map(|branch| branch.awaits.clone())
-                .find(|call| call.id == *id)
+            let mut calls = self.branches.iter().flat_map(Branch::calls);
+            calls.find(|call| call.id == *id).cloned()
         };
         self.entry
             .calls
@@ -437,21 +478,27 @@ impl Function {
             // It lets its bodies finish, and makes no more calls.
             self.entry.calls.clear();
         }
-        if self.has_raised && self.bodies.is_empty() {
-            let error = RaisedError {
+        if !self.bodies.is_empty() {
+            return;
+        }
+        if self.has_raised {
+            if self.rules.drops.is_some() {
+                (0..self.branches.len()).for_each(|position| self.close(position));
+            }
+            let error = CallError {
                 kind: RaisedKind::Permanent,
-                ..RaisedError::default()
+                ..CallError::default()
             };
-            self.entry.end = Some(End {
+            self.entry.end = Some(WorkflowEnd {
                 output: None,
                 error: Some(error),
                 state: None,
             });
-        } else if !self.has_raised && self.branches.iter().all(|branch| branch.ops.is_empty()) {
+        } else if self.branches.iter().all(|branch| branch.ops.is_empty()) {
             if self.rules.models.is_some() {
                 self.ended.sort();
             }
-            self.entry.end = Some(End {
+            self.entry.end = Some(WorkflowEnd {
                 output: Some(Json::from_value(&json!(self.ended))),
                 error: None,
                 state: None,

@@ -2,7 +2,11 @@
 //! twice, no function may hang, and one that is deterministic must never be held. No answer of a model may be paid twice,
 //! no budget be passed, and no message of a thread be delivered twice.
 
+mod drops;
+
+use self::drops::Seen;
 use super::client::{Asking, ModelRules};
+use super::function::races::Sdk;
 use super::function::{Function, GIVEN_UP};
 use super::inbox::{looks, open_turn, run_of};
 use super::*;
@@ -40,6 +44,8 @@ pub(super) struct Rules {
     pub(super) models: Option<ModelRules>,
     /// Set if it is a turn of a thread, and has inbox calls.
     pub(super) line: Option<Line>,
+    /// Set if its calls race with others and with signals, and the losers are dropped.
+    pub(super) drops: Option<Sdk>,
 }
 
 /// How the line of a thread offers its messages.
@@ -60,6 +66,11 @@ pub(super) enum Wrong {
     Overshoot,
     Unapproved,
     DeliveredTwice,
+    SignalLost,
+    SignalReadTwice,
+    SignalKeptBack,
+    BeganUnderDrop,
+    NotCleanedUp,
 }
 
 pub(super) struct World {
@@ -79,7 +90,16 @@ pub(super) struct World {
     pub(super) labels: BTreeMap<u64, String>,
     /// The labels of the requests that a model has answered.
     pub(super) paid: BTreeSet<String>,
+    seen: Seen,
     pub(super) wrong: Option<Wrong>,
+}
+
+fn entry_command(task: (StepIndex, Attempt), entry: WorkflowEntry, room: usize) -> Command {
+    let mut command = Command::from(entry_input(task.0, task.1, Entry::default(), room));
+    if let Command::Entry(sent) = &mut command {
+        sent.entry = entry;
+    }
+    command
 }
 
 impl World {
@@ -97,6 +117,7 @@ impl World {
             effects,
             labels: BTreeMap::new(),
             paid: BTreeSet::new(),
+            seen: Seen::default(),
             wrong: None,
         };
         world.flow.is_checked = false;
@@ -106,6 +127,7 @@ impl World {
 
     /// Hands out what the last turn has started, and takes away what it has ended.
     fn follow(&mut self) {
+        self.check_turn();
         self.follow_requests();
         let (turn, run) = (&self.flow.last, &self.flow.bench.run);
         self.looks.extend(looks(turn).cloned());
@@ -146,15 +168,18 @@ impl World {
     }
 
     pub(super) fn turn(&mut self, inputs: impl IntoIterator<Item = Input>) -> Option<Answer> {
-        let mut inputs = Vec::from_iter(inputs);
-        for input in &mut inputs {
-            if let Input::Entry(entry) = input
+        self.command(inputs.into_iter().map(Command::from).collect())
+    }
+
+    fn command(&mut self, mut commands: Vec<Command>) -> Option<Answer> {
+        for command in &mut commands {
+            if let Command::Entry(entry) = command
                 && self.has_edits()
             {
                 entry.code_version = Some(entry.attempt.to_string().into());
             }
         }
-        self.flow.try_turn(inputs);
+        self.flow.try_commands(commands);
         let answer = self.flow.last.answers.pop();
         self.follow();
         answer
@@ -234,7 +259,10 @@ impl World {
         let (run, mut got) = (&self.flow.bench.run, Vec::new());
         for step in (0..run.steps.len()).map(StepIndex::from_position) {
             let name = run.recorded_call(step).and_then(|it| it.name.as_deref());
-            let is_read = run.is_inbox(step) && name != Some(GIVEN_UP);
+            // The messages of an inner workflow that a drop has stopped do not count.
+            let is_stopped = |it| run.is_dropped(it) && run.output(it).is_none();
+            let is_given_up = name == Some(GIVEN_UP) || run.outward_steps(step).any(is_stopped);
+            let is_read = run.is_inbox(step) && !is_given_up;
             let is_attached = run.find(&run.name_of(step)) == Some(step);
             if let Some(output) = run.output(step).filter(|_| is_read && is_attached) {
                 let output = self.flow.bench.store.read(output).to_value();
@@ -284,11 +312,8 @@ impl World {
         }
         // The order matters only in a replay behind several ends, which is when most faults are used up.
         let suspend = suspend && (self.faults > 0 || !self.rules.keeps_order);
-        let entry = entry_input(task.0, task.1, function.take_entry(suspend), room);
-        if is_repeated {
-            self.turn([entry.clone()]);
-        }
-        let answer = self.turn([entry]).unwrap();
+        let entry = entry_command(task, function.take_entry(suspend), room);
+        let answer = self.send_entry(task, entry, is_repeated);
         if let Some(function) = self.functions.get_mut(&task) {
             assert!(function.take_answer(answer));
         }
@@ -327,6 +352,9 @@ impl World {
         let asking = run
             .open_waits()
             .find(|(step, _)| matches!(run.hold(*step), Some(Hold::Approval | Hold::Raise(..))));
+        let signals = self.signal_waits();
+        let is_question = |step| run.is_wait(step) && signals.iter().all(|(it, _)| *it != step);
+        let question = run.open_waits().find(|(step, _)| is_question(*step));
         let input = if run.is_paused() {
             Input::Control(Control::Resume)
         } else if run.queued_for_thread().is_some() {
@@ -343,9 +371,11 @@ impl World {
             retry(json!({"repeat": unknown, "budget": budget}))
         } else if let Some((step, _)) = asking {
             answer(&run.name_of(step), json!({"approved": true}))
-        } else if let Some((step, _)) = run.open_waits().find(|(step, _)| run.is_wait(*step)) {
+        } else if let Some((step, _)) = question {
             answer(&run.name_of(step), json!({"approved": false}))
-        } else if let Some(at) = run.wake_at() {
+        } else if self.sends_awaited() {
+            return true;
+        } else if let Some(at) = self.flow.bench.run.wake_at() {
             self.flow.bench.now = at.max(self.flow.bench.now);
             Input::TimerFired
         } else {
@@ -395,6 +425,7 @@ impl World {
                 // A retry is meant to use the new prompt.
                 || self.has_edits() && run.round.0 > 1
                 || self.wrong == Some(Wrong::Overshoot)
+                || self.wrong.is_some() && self.rules.drops.is_some()
             {
                 return;
             }
@@ -414,10 +445,15 @@ impl World {
                 .filter(|_| is_quiet && run.is_replay());
             if let Some(task) = idle.copied() {
                 let entry = self.functions.get_mut(&task).unwrap().take_entry(true);
-                self.turn([entry_input(task.0, task.1, entry, usize::MAX)]);
+                self.command(vec![entry_command(task, entry, usize::MAX)]);
             } else if self.has_fault(15) {
                 self.disturb();
+            } else if self.sends_unasked() {
+                continue;
             } else if is_quiet && self.dice.below(2) == 0 || self.dice.below(10) == 0 {
+                if is_quiet {
+                    self.check_waits();
+                }
                 assert!(
                     self.help() || !is_quiet,
                     "{:?} hangs:\n{}",
@@ -471,7 +507,11 @@ fn check_replays(source: &mut World) {
     let is_poisoned = |event: &Event| matches!(event, Event::StepFailed { error, .. } if error.kind == ErrorKind::Poisoned);
     let has_poisoned = before.records.iter().any(|it| is_poisoned(&it.event));
     let is_beyond = has_poisoned && after.error().contains("the source has no result");
-    if !rules.has_nonces && !has_undone && !is_beyond {
+    // A replay does not make an inner workflow that has lost its race, and hides the later ends until it is idle. A timer
+    // that has lost a later race can fire meanwhile.
+    let has_inner = before.run.facts.workflows.all.len() > 1;
+    let may_race_anew = rules.drops.is_some() && has_inner;
+    if !rules.has_nonces && !has_undone && !is_beyond && !may_race_anew {
         let result = |bench: &Bench| {
             bench
                 .run
@@ -482,8 +522,9 @@ fn check_replays(source: &mut World) {
         assert_eq!(
             (result(after), same.paid.len()),
             (result(before), 0),
-            "{rules:?}: {}",
-            after.error()
+            "{rules:?}:\n{}\nits replay:\n{}",
+            source.flow.story(),
+            same.flow.story()
         );
     }
 }
@@ -515,6 +556,7 @@ fn run(rules: Rules) -> Option<Wrong> {
         None => Flow::of(&plan, limits),
     };
     let mut world = World::new(flow, rules, 6);
+    world.seen.is_source = true;
     world.finish();
     if world.flow.bench.run.result.is_some() && world.has_message_twice() {
         return Some(Wrong::DeliveredTwice);
@@ -523,16 +565,17 @@ fn run(rules: Rules) -> Option<Wrong> {
             eprintln!("{}", world.flow.story());
         }
         return world.wrong;
-    } else if rules.has_versions {
-        return world
-            .wrong
-            .or(world.has_passed_approval().then_some(Wrong::Unapproved));
+    } else if rules.has_versions && world.wrong.is_none() {
+        return world.has_passed_approval().then_some(Wrong::Unapproved);
+    } else if world.wrong.is_none() && world.may_have_read_returned() {
+        return None;
     }
     let run = &world.flow.bench.run;
     if let Some(result) = run
         .result
         .clone()
         .filter(|_| world.wrong.is_none() && !rules.has_nonces && rules.keeps_order)
+        .filter(|_| !rules.has_clean_ups())
     {
         let mut fork = World::new(world.flow.fork(&order(json!({})), &[]), rules, 0);
         fork.finish();
@@ -542,7 +585,9 @@ fn run(rules: Rules) -> Option<Wrong> {
                 fork.effects.len() + fork.paid.len()
             ),
             (Some(&result), 0),
-            "{rules:?}"
+            "{rules:?}:\n{}\nits fork:\n{}",
+            world.flow.story(),
+            fork.flow.story()
         );
     }
     if world.wrong.is_none()
@@ -568,6 +613,7 @@ fn rules(seed: u64) -> Rules {
         keeps_order: true,
         models: None,
         line: None,
+        drops: None,
     }
 }
 
