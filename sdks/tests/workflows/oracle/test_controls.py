@@ -3,6 +3,8 @@
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import ExitStack, closing
 
+import pytest
+
 from workflows.oracle.comparison import Comparison
 from workflows.oracle.controls import RULES
 from workflows.oracle.examples import cart, race
@@ -66,6 +68,7 @@ def test_each_rule_has_control():
     assert controls("python").keys() == RULES.keys()
 
 
+@pytest.mark.only_in("python")
 def test_differs_only_without_rule(site: Site, plain: Plain):
     cases = controls(plain.language)
     with ExitStack() as stack:

@@ -121,6 +121,14 @@ def test_dropped_step_is_interrupted_and_only_its_undo_waits_for_its_body(plain:
     assert ended(interruptible=True, clean_up=True) == (5, "completed", ("2",))
 
 
+def test_undo_may_wait_for_other_body_only_if_its_own_gives_no_output(plain: Plain):
+    def ended_at(fails: bool) -> int:
+        rivals = step(9, interruptible=True), step(3, interruptible=True, undo=True, fails=fails)
+        return ends(plain.trace(program(race(plain.language, *rivals), events=[cancel_run(1)])))[ROOT][0]
+
+    assert (ended_at(fails=False), ended_at(fails=True)) == (3, 9)
+
+
 def test_step_that_nothing_drops_is_not_interrupted(plain: Plain):
     trace = plain.trace(program(open_race(plain.language, step(5, interruptible=True), sleep(1))))
     assert ends(trace) == {ROOT: (5, "completed", ())}
