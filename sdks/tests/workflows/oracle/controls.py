@@ -69,6 +69,7 @@ class Censor(Proxy):
                 entry.pop("rules", None)
                 entry.pop("blocked", None)
             case "signal_return":
+                entry.pop("unread", None)
                 for member in entry.keys() & {"cancel", "drop"}:
                     entry[member] = [id for id in entry[member] if (entry["task"], id) not in self._received]
             case "patient_undos":

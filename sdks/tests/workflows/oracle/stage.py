@@ -75,6 +75,10 @@ class Stage:
             self._connections.put(connection)
             return response.status, answer
 
+    def check_worker(self) -> None:
+        """Fails if the worker has ended by itself, for which each trial would otherwise wait in vain."""
+        assert self._site.workers[self.flow].poll() is None, f"the worker has ended:\n{self._site.log()[-4000:]}"
+
     def replace_worker(self) -> None:
         """Kills the worker, and starts another."""
         self._stop_worker()
@@ -132,6 +136,7 @@ class Pulse:
                 return
             self.begun += 1
         try:
+            self._stage.check_worker()
             submission = {"workflow": f"{self._stage.flow}_beat", "input": {"depth": 1}}
             _, run = self._stage.request("POST", "/runs?wait=60s&view=summary", submission)
             assert run.get("status") == "completed", f"the worker does not answer: {run}"

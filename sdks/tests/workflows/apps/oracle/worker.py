@@ -195,7 +195,8 @@ def switch_off(rule: str) -> None:
     if rule == "result_as_wait":
         recorded_requests.FORMS["result_run"].only_waits = False
     elif rule == "set_order":
-        vars(task_order).update(RankedSet=set, _in_order=set_order)
+        patched: Any = task_order
+        patched.RankedSet, patched._in_order = set, set_order
 
 
 def set_order(given: Any) -> list[Any]:
