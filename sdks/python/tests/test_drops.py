@@ -406,3 +406,23 @@ def nothing() -> None:
 def test_options_that_exclude_each_other_are_refused(define: Any, problem: str):
     with pytest.raises((TypeError, ValueError), match=problem):
         define()
+
+
+@pytest.mark.parametrize("value", ["no", 0])
+def test_interruptible_is_a_boolean(value: Any):
+    for define in (
+        lambda: crane.step(interruptible=value)(nothing),
+        lambda: crane.Worker().tool(interruptible=value)(nothing),
+        lambda: book.options(interruptible=value),
+        lambda: listening_tool.options(interruptible=value),
+    ):
+        with pytest.raises(TypeError, match=r"invalid interruptible .*; use True or False"):
+            define()
+
+
+def test_first_takes_only_handles(server: crane.testing.Server):
+    def program(ctx: Any) -> None:
+        with pytest.raises(TypeError, match=r"ctx\.first cannot wait for .*; pass handles"):
+            ctx.first([book])
+
+    start(program, blocking).result()

@@ -62,6 +62,13 @@ describe('a clean-up', options, () => {
     assert.deepEqual(await endLate('cancelled', handle), ['acquired', 'released seat'])
   })
 
+  it('is a step or a tool', async () => {
+    for (const cleanUp of [true, () => {}] as never[]) {
+      const call = () => lock.options({ cleanUp })({ id: 'wrong' })
+      assert.match(await run(async () => (await caught(call())).message), /invalid cleanUp of step/)
+    }
+  })
+
   it('excludes an undo', async () => {
     assert.throws(() => book.options({ cleanUp: release }), /has both undo and cleanUp/)
     const call = () => hold.options({ undo: free, cleanUp: free })({ id: 'both' })

@@ -217,3 +217,22 @@ it('refuses to make a call interruptible that must not be left halfway', async (
   const call = () => crawl.options({ delivery: 'at_most_once' })({ id: 'refused' })
   assert.match(await run(async () => (await caught(call())).message), refusal)
 })
+
+it('takes only a boolean as interruptible', async () => {
+  const [wrong, refusal] = [{ interruptible: 'no' as never }, /invalid interruptible 'no' of .*; use true or false/]
+  assert.throws(() => step('look', () => {}, wrong), refusal)
+  assert.throws(() => worker.tool('look', { input, ...wrong, run() {} }), refusal)
+  for (const callee of [search, crawl, order]) assert.throws(() => callee.options(wrong), refusal)
+  assert.match(await run(async (ctx) => (await caught(ctx.call('crawl', { id: 'no' }, wrong))).message), refusal)
+})
+
+it('says what ctx.race and ctx.shield take', async () => {
+  const [raced, shielded, plain] = await run(async (ctx) => [
+    (await caught(ctx.race(Promise.resolve() as never))).message,
+    (await caught(ctx.shield(ship))).message,
+    await ctx.race([ctx.race([]), ctx.race(new Set(['plain']) as never)]),
+  ])
+  assert.match(String(raced), /use one array/)
+  assert.match(String(shielded), /cannot shield a function/)
+  assert.equal(plain, 'plain')
+})

@@ -2,6 +2,7 @@
 //
 // A *drop* is recorded, and stops what is under the call. A mere `cancel` only ends a wait or a call that has not begun.
 
+import { inspect } from 'node:util'
 import { Permanent } from '../errors.js'
 import { Call, type Request } from './call.js'
 import type { Scope } from './scope.js'
@@ -17,6 +18,9 @@ const losses = new WeakMap<object, Error>()
 
 /** Like `Promise.race`, but it drops the calls that lose. */
 export function race(promises: readonly unknown[]): Promise<unknown> {
+  if (!(Symbol.iterator in Object(promises))) {
+    return Promise.reject(new TypeError('invalid argument of ctx.race; use one array, as in ctx.race([first, second])'))
+  }
   const promise = decide(promises)
   parts.set(promise, promises)
   return promise
@@ -54,6 +58,12 @@ export function newOption(options: { interruptible?: boolean; cleanUp?: unknown 
 export function needsUpgrade({ kind, target, newOption }: Request, scope: Scope): Error {
   const problem = `${kind} "${target}" has the option ${newOption}, but a node is of an earlier release`
   return misused(new Permanent(`${problem}; upgrade the node, and all others of its cluster`), scope)
+}
+
+/** Throws unless the option `interruptible` is a boolean or left out. */
+export function checkInterruptible(value: unknown, place: string): void {
+  if (value === undefined || typeof value === 'boolean') return
+  throw new TypeError(`invalid interruptible ${inspect(value, { depth: 0 })} of ${place}; use true or false`)
 }
 
 /** The error of an interruptible call that must not be left halfway. */

@@ -23,18 +23,20 @@ export function undoIn<U>({ undo, cleanUp }: { undo?: U; cleanUp?: U }, place: s
 
 /** The undo of a call as the API takes it. `recorded` are the arguments without those that the record leaves out. */
 export function undoOf(
-  undo: Undo<never> | undefined,
+  options: { undo?: Undo<never>; cleanUp?: Undo<never> },
   input: unknown,
   args: unknown[],
   place: string,
   recorded = args,
 ): object | undefined {
+  const undo = undoIn(options, place)
   if (undo === undefined) return undefined
+  const option = options.cleanUp === undefined ? 'undo' : 'cleanUp'
   const { tool, input: given } = typeof undo === 'object' ? undo : { tool: undo, input: undefined }
   const step = stepTargetOf(tool)
   const target = step ?? targetOf(tool)
   if (target ? target.kind !== 'tool' : typeof tool !== 'string' || !given) {
-    throw new TypeError(`invalid undo of ${place}; use a step at the top of a module, or a tool`)
+    throw new TypeError(`invalid ${option} of ${place}; use a step at the top of a module, or a tool`)
   }
   const declared = Object.keys(target?.schema?.properties ?? {})
   const shared = () =>
@@ -46,8 +48,8 @@ export function undoOf(
   const missing = target?.schema?.required?.find((name) => fields[name] === undefined && !extra.includes(name))
   if (missing) {
     throw new TypeError(
-      `the undo "${target?.name}" needs "${missing}", which the call of ${place} does not have; ` +
-        `pass undo: { tool, input: (...args) => ({ ${missing}: ... }) }`,
+      `the ${option} "${target?.name}" needs "${missing}", which the call of ${place} does not have; ` +
+        `pass ${option}: { tool, input: (...args) => ({ ${missing}: ... }) }`,
     )
   }
   if (step?.untyped) checkPlain(fields, place)

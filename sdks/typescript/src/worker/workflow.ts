@@ -5,6 +5,7 @@ import { type ChatPassOptions, passRequest } from '../client/passes.js'
 import { recording } from '../client/recorded-requests.js'
 import type { Thread, ThreadScope } from '../client/thread-handles.js'
 import { make } from '../engine/calls.js'
+import { checkInterruptible } from '../engine/drops.js'
 import { CALL_OPTIONS, type CallOptions, checkOptions, register, type Target, withOptions } from '../engine/options.js'
 import { currentScope } from '../engine/scope.js'
 import { CraneError } from '../errors.js'
@@ -106,6 +107,7 @@ export function callable(
     },
     options(more: RunOptions & CallOptions) {
       checkOptions(more, [...new Set([...RUN_OPTIONS, ...CALL_OPTIONS])], place)
+      checkInterruptible(more.interruptible, place)
       return callable(definition, starter, withOptions(options, more))
     },
   })

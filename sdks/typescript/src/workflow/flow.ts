@@ -233,6 +233,9 @@ export class Flow<M = unknown> {
 
   /** Returns a promise that ends as this one does. If it loses `ctx.race`, the call is not dropped. */
   async shield<T>(call: T): Promise<Awaited<T>> {
+    if (typeof call === 'function') {
+      throw new TypeError('cannot shield a function; pass the promise of a call, as in ctx.shield(charge(order))')
+    }
     return await call
   }
 

@@ -2,13 +2,13 @@
 
 import { checkApprovers, isApprove, judged } from '../engine/approvals.js'
 import type { Request } from '../engine/call.js'
-import { newOption, notInterruptible } from '../engine/drops.js'
+import { checkInterruptible, newOption, notInterruptible } from '../engine/drops.js'
 import { identityOf } from '../engine/identity.js'
 import { lenientReader } from '../engine/lenient-outputs.js'
 import { CALL_OPTIONS, type CallOptions, checkOptions, encodeInput } from '../engine/options.js'
 import { members, type Target, withOptions } from '../engine/options.js'
 import { reader } from '../engine/recorded-outputs.js'
-import { undoIn, undoOf } from '../engine/undos.js'
+import { undoOf } from '../engine/undos.js'
 import { checkFields } from '../engine/unseen-defaults.js'
 import { misused } from '../engine/warnings.js'
 import { Permanent } from '../errors.js'
@@ -23,7 +23,8 @@ export function remote(target: Target, input: unknown = {}, options: CallOptions
   checkApprovers(options, place)
   const json = encodeInput(input, place)
   const { approve } = options
-  const undo = undoOf(undoIn(options, place), input, [input], place)
+  const undo = undoOf(options, input, [input], place)
+  checkInterruptible(options.interruptible, place)
   const isInterruptible = options.interruptible ?? target.isInterruptible
   const needed = newOption({ ...options, interruptible: isInterruptible })
   // Any other call has no body of its own, so the option only lets `signal` drop it.

@@ -6,7 +6,7 @@ import { wrapped } from '../engine/around.js'
 import type { Request } from '../engine/call.js'
 import { make } from '../engine/calls.js'
 import { Watch } from '../engine/changes.js'
-import { newOption, notInterruptible } from '../engine/drops.js'
+import { checkInterruptible, newOption, notInterruptible } from '../engine/drops.js'
 import {
   canonical,
   type Ignored,
@@ -159,6 +159,7 @@ export function define(
   const timeoutMs = milliseconds(settings.timeout, `timeout of ${place}`)
   const reconcile = reconcileOf(settings, place)
   const isIdempotent = settings.idempotent !== false && !reconcile
+  checkInterruptible(interruptible, place)
   if (interruptible && isTransaction) throw notInterruptible(place, 'is a transaction')
   if (interruptible && !isIdempotent) throw notInterruptible(place, 'runs at most once')
   const source = { what: origin ? `${place} at ${origin.place}` : place, schema: output, mayPack: true }
@@ -190,7 +191,7 @@ export function define(
     const watch = Watch.of(sorted, ignore)?.hold(args, attempt.changes, needsApproval || reconcile ? shown : undefined)
     if (sorted.unfamiliar) watch?.addContext(sorted.unfamiliar, attempt.task.run_id)
     const body = () => stubbed('step', name, fn).apply(self, watch?.given.args ?? args)
-    const undone = undo === undefined ? undo : undoOf(undo, input, args, place, positional(sorted, ignore))
+    const undone = undo === undefined ? undo : undoOf(settings, input, args, place, positional(sorted, ignore))
     const judge = isApprove(approve)
       ? (isNew: boolean) => {
           if (isNew) checkParameters(fn, args, sorted, place, ignore)

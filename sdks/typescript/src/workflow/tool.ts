@@ -5,7 +5,7 @@ import { z } from 'zod'
 import { lookUpTool } from '../compat.js'
 import { type ApproveRule, isApprove, ruleOf } from '../engine/approvals.js'
 import { make } from '../engine/calls.js'
-import { notInterruptible } from '../engine/drops.js'
+import { checkInterruptible, notInterruptible } from '../engine/drops.js'
 import { type CallOptions, register, type Target } from '../engine/options.js'
 import { currentScope, currentTool, serving } from '../engine/scope.js'
 import { allowingNoOutput } from '../engine/undos.js'
@@ -126,6 +126,7 @@ export function defineTool<S extends z.ZodType, O>(
   const place = `tool "${name}"`
   const reconcile = reconcileOf(options, place)
   const isAtMostOnce = options.idempotent === false || !!reconcile
+  checkInterruptible(interruptible, place)
   if (interruptible && isAtMostOnce) throw notInterruptible(place, 'runs at most once')
   const approve = options.approve && ruleOf(options.approve === true ? {} : options.approve, place)
   const [schema, leaveOut] = allowingNoOutput(z.toJSONSchema(input, { io: 'input', unrepresentable: 'any' }))
@@ -162,7 +163,10 @@ export function defineTool<S extends z.ZodType, O>(
     schema: schema as Target['schema'],
   })
   const tool: WorkerTool<z.input<S>, O> = Object.assign(call, {
-    options: (options: CallOptions<z.input<S>>) => (value: z.input<S>) => recorded(value, options),
+    options: (options: CallOptions<z.input<S>>) => {
+      checkInterruptible(options?.interruptible, place)
+      return (value: z.input<S>) => recorded(value, options)
+    },
     asUndo: (input: unknown) => ({ tool: name, input }) as NonNullable<Step['undo']>,
     step: (id: string, input: unknown, more?: StepOptions) => ({ id, tool: name, input, ...more }) as Step,
     declaration: {

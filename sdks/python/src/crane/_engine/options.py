@@ -184,7 +184,7 @@ class Form:
         """Set for a transaction. It raises if the calling code must not begin one."""
         if self.transaction and (self.is_once or self.is_pure or "replay" in given):
             raise TypeError(f"{self.what} is a transaction; remove idempotent, reconcile, pure and replay from it")
-        if given.pop("interruptible", False):
+        if _boolean("interruptible", given.pop("interruptible", False), self.what):
             given["interruptible"] = True
             _check_interruptible(self, given)
         self.needs_drops = "interruptible" if "interruptible" in given else option if option == "clean_up" else None
@@ -311,6 +311,12 @@ def checked_approvers(approvers: Any, what: str, approve: object = True) -> dict
 def refuse_interruption(what: str) -> ValueError:
     """The error for an at-most-once step or tool with `interruptible`."""
     return ValueError(f"{what} runs at most once, so it has to run to its end; remove interruptible")
+
+
+def _boolean(option: str, value: object, what: str) -> bool:
+    if not isinstance(value, bool):
+        raise TypeError(f"invalid {option} {value!r} of {what}; use True or False")
+    return value
 
 
 def _check_interruptible(form: Form, options: Mapping[str, Any]) -> None:

@@ -67,8 +67,8 @@ class SkippedCalls:
             return
         message = hidden(
             f"the call of {call.form.what} at {place[-_PLACE_CHARACTERS:]} was skipped, because a workflow makes no "
-            "calls once it is cancelled or has timed out; give the step that it cleans up after the option "
-            "clean_up=STEP, which runs however the run ends"
+            "calls once it is cancelled or has timed out, or its caller has dropped it; give the step that it cleans "
+            "up after the option clean_up=STEP, which runs however the run ends"
         )
         with self._changed:
             messages = self._messages.get(attempt)

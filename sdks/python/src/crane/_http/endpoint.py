@@ -26,8 +26,12 @@ def path(*segments: str) -> str:
     return "".join("/" + quote(segment, safe="") for segment in segments)
 
 
-def signal_path(run_id: str, name: str) -> str:
+def signal_path(run_id: str, name: object) -> str:
     """Where a signal is sent. The parsers of URLs would drop some names from a path, even if they were escaped."""
+    if isinstance(name, bytes):
+        name = name.decode()
+    if not isinstance(name, str):
+        raise TypeError(f'invalid name {name!r} of a signal; use a string, as in signal("paid", data)')
     if name in ("", ".", ".."):
         return f"{path('runs', run_id, 'signals')}?name={name}"
     return path("runs", run_id, "signals", name)

@@ -122,6 +122,10 @@ class Flow(Basics):
 
         If several have ended, it is the earliest. It reads no signal, and the other calls stay open.
         """
+        handles = list(handles)
+        for one in handles:
+            if not isinstance(cast(object, one), CallHandle):
+                raise TypeError(f"ctx.first cannot wait for {one!r}; pass handles, as in [ctx.start(step, ...)]")
         by_call = {one.call: one for one in handles if not one._is_cancelled}  # pyright: ignore[reportPrivateUsage]
         if not by_call:
             raise ValueError("ctx.first has no calls to wait for; pass handles from ctx.start that are not cancelled")
