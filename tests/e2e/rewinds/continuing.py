@@ -8,7 +8,7 @@ from collections.abc import Callable, Iterator
 from hashlib import sha256
 from typing import Any
 
-from compatibility import store_01e03355
+from compatibility import store_01e03355, store_races
 from kit import ROOT, Node, Process, Response, Server, eventually, python_worker, token_hash
 
 ECHO = {"steps": [{"id": "a", "tool": "echo"}]}
@@ -221,6 +221,22 @@ def continue_diaries(node: Node, _: Any) -> None:
             assert node.until(later["run_id"], "completed", "failed")["result"] == 160
 
 
+def end_races(node: Node, _: Any) -> None:
+    with serve(node, "races/contests.py"):
+        runs = store_races.Runs(node.url)
+        store_races.end_races(runs, drops=True)
+        for name in ("lost", "racing", "decided", "undecided"):
+            runs.ended(name)
+
+
+def end_claims(node: Node, _: Any) -> None:
+    with serve(node, "drops/claims.py"):
+        runs = store_races.Runs(node.url)
+        for name in ("first", "second"):
+            store_races.end_claim(runs, name)
+            runs.ended(name)
+
+
 CONTINUATIONS: dict[str, Callable[[Node, Any], None]] = {
     **dict.fromkeys(
         ["cluster", "console", "doubts", "loops-and-waits", "receipts", "schedules", "workers"], signal_runs
@@ -233,8 +249,10 @@ CONTINUATIONS: dict[str, Callable[[Node, Any], None]] = {
     "chats": approve_refunds,
     "chunked": continue_diaries,
     "customers": approve_as_finance,
+    "drops": end_claims,
     "effects": pay_and_look_up,
     "notes": roll_back,
+    "races": end_races,
     "rewound": assume_payments,
     "threads": continue_turns,
     "values": read_value,
