@@ -42,6 +42,7 @@ fn needs_drops(entry: &WorkflowEntry) -> bool {
 fn do_without_drops(entry: &mut WorkflowEntry) {
     entry.rules = 0;
     entry.cancel.append(&mut entry.drop);
+    entry.unread.clear();
     entry.if_cancelled.clear();
     for call in entry.calls.iter_mut().filter(|call| call.refusal.is_none()) {
         if let Some(option) = call.option_of_drops() {

@@ -180,6 +180,22 @@ fn purpose(run: &Run) -> Vec<(&'static str, String)> {
     ]
 }
 
+/// The lines that say what the next undo waits for, and which steps are undone.
+fn undos(run: &Run) -> [(&'static str, String); 2] {
+    let waiting = run.awaited_body().and_then(|(step, until)| {
+        let (step, until) = (watch::names(run, std::iter::once(step))?, seconds(until));
+        Some(format!(
+            "waits for the body of {step}, at most until {until}"
+        ))
+    });
+    let overtaken = run.overtaken_steps();
+    let undone = watch::steps(run).filter(|step| run.is_undone(*step) && !overtaken.contains(step));
+    [
+        ("undo", waiting.unwrap_or_default()),
+        ("undone", watch::names(run, undone).unwrap_or_default()),
+    ]
+}
+
 /// One run and its steps, or some of them unless `all` are asked for.
 pub(super) fn run(
     run: &Run,
@@ -204,18 +220,9 @@ pub(super) fn run(
     } else if run.queued_for_thread().is_some() && run.joined().is_none() {
         line("queued", "behind other turns of its thread".to_owned());
     }
-    if let Some((step, until)) = run.awaited_body()
-        && let Some(step) = watch::names(run, std::iter::once(step))
-    {
-        let until = seconds(until);
-        line(
-            "undo",
-            format!("waits for the body of {step}, at most until {until}"),
-        );
-    }
-    let overtaken = run.overtaken_steps();
-    let undone = watch::steps(run).filter(|step| run.is_undone(*step) && !overtaken.contains(step));
-    line("undone", watch::names(run, undone).unwrap_or_default());
+    undos(run)
+        .into_iter()
+        .for_each(|(name, value)| line(name, value));
     let unmatched = Vec::from_iter(run.unmatched_calls().map(|step| step.as_str()));
     line("unmatched", one_line(&unmatched.join(", "), CELL_CHARS));
     let about = settings(run).chain(relatives(run)).chain(purpose(run));

@@ -13,11 +13,12 @@ use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
 
+use crate::ids::StepIndex;
 use crate::proxy::StoredAnswer;
 use crate::warning::Warning;
 use crate::workflow::{Caller, Version};
 
-/// A note, which names calls by their ids. It is stored as it stands here.
+/// A note, which names calls by their ids if a fork may copy it. It is stored as it stands here.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub(crate) enum Note {
@@ -50,6 +51,11 @@ pub(crate) enum Note {
     Rules(u8),
     /// The function has got the latest signal that it was given.
     SignalArrived,
+    /// The function has got the signals of the waits in `unread` without reading them, and has now read those in `read`.
+    SignalsUnread {
+        unread: Vec<StepIndex>,
+        read: Vec<StepIndex>,
+    },
     /// A caller went on after this error of a provider.
     ErrorFollowed(Arc<FollowedError>),
     /// The caller waits for the provider of this call after all, and sends its request anew.

@@ -101,6 +101,10 @@ pub struct WorkflowEntry {
     /// given its next signal.
     #[serde(skip_serializing_if = "is_default")]
     pub blocked: bool,
+    /// The ids of the waits whose signals the function has got and not yet read, as with a handle of `ctx.start`. The list
+    /// counts in an entry with calls, `blocked`, `suspend` or `end`.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub unread: Vec<Arc<str>>,
     /// Whether to suspend the function until one of its calls ends.
     #[serde(skip_serializing_if = "is_default")]
     pub suspend: bool,

@@ -7,6 +7,9 @@ use crate::plan::check_id;
 /// What the target of a wait for a signal has before the name.
 pub(crate) const TARGET_PREFIX: &str = "signal:";
 
+/// The name of the signal in the form of every wait for a free name.
+pub(crate) const STAND_IN: &str = "_any_name";
+
 /// Checks the name of a workflow's signal.
 ///
 /// # Errors

@@ -111,7 +111,7 @@
 //! * rewinds: `fold_rewind_cleared`, `fold_run_rewound`
 //! * threads: `keep_grounds`, `keep_stopped_text`
 //! * undo: `fold_body_returned`, `fold_clean_up_set`, `fold_run_cleaning_up`, `fold_undo_owed_again`
-//! * waits: `fold_signal_returned`
+//! * waits: `fold_signal_named`, `fold_signal_returned`
 //! * workflow: `fold_call_dropped`, `fold_interruption_allowed`
 //!
 //! # `graph/grow.rs`: steps are added to a run

@@ -18,6 +18,7 @@ use std::ops::RangeInclusive;
 use super::undos::Done;
 use crate::ids::{Attempt, StepIndex};
 use crate::json::Json;
+use crate::limits;
 use crate::run::{LateResult, Run, StepStatus};
 use crate::time::Timestamp;
 
@@ -131,6 +132,22 @@ impl Bodies {
 }
 
 impl Run {
+    /// The step whose undo is next and waits for the step's body, with the time at which it begins regardless.
+    ///
+    /// The journal only shows that such a body may exist. But a turn that finds none begins the undo, so between turns
+    /// this is exact.
+    #[doc(hidden)]
+    pub fn awaited_body(&self) -> Option<(StepIndex, Timestamp)> {
+        let undoing = self.facts.undos.undoing.as_ref()?;
+        let (_, step) = *undoing.stack.last()?;
+        let is_next = !undoing.is_busy && !self.facts.children.are_open();
+        let is_awaited = is_next
+            && self.facts.undos.bodies.may_go_on(step)
+            && !self.keeps_undos_back()
+            && !self.is_held_by_rewind();
+        is_awaited.then(|| (step, undoing.since.after(limits::UNDO_WAIT)))
+    }
+
     /// The ended attempts of a call with an undo, for which a worker may still report a result.
     pub(in crate::run) fn outliving_attempts(
         &self,
@@ -153,7 +170,7 @@ impl Run {
         let (began_at, is_repeatable) = match undos.bodies.attempts.get(&(step, late.attempt))? {
             Body::Open => return None,
             Body::Overtaken(_) if undos.done.contains_key(&step) => return None,
-            Body::Overtaken(at) => (*at, true),
+            Body::Overtaken(at) => (*at, undos.bodies.has_entry(step)),
             Body::Superseded(at) => (*at, false),
         };
         (late.error.is_none() && late.at > began_at).then_some(Overtaking {

@@ -27,12 +27,13 @@ use serde_json::Value;
 
 use super::proxy::Proxy;
 use super::workflows::{CallState, Changes, Question, Stage, Workflow};
-use crate::event::{Divergence, ErrorDetail, Event, Record, RecordedCall};
+use crate::event::{CallKind, Divergence, ErrorDetail, Event, Record, RecordedCall};
 use crate::ids::{Address, StepIndex};
 use crate::json::Json;
 use crate::limits::WORKFLOW_LEVELS;
 use crate::plan::Action;
 use crate::run::{Hold, Run, StepState, StepStatus, WaitReason};
+use crate::workflow::signal_name::{STAND_IN, TARGET_PREFIX};
 use crate::workflow::{Caller, WorkflowSpec};
 
 impl Run {
@@ -249,6 +250,16 @@ impl Run {
     /// The function and the code version that made this call. It is recorded only for calls in which workflows may run.
     pub(in crate::run) fn maker_of(&self, call: StepIndex) -> Option<&Caller> {
         Some(&self.record_around(call)?.versions.calls.get(&call)?.by)
+    }
+
+    /// The name under which a step is answered: that of its signal, or its id if it asks a person.
+    #[doc(hidden)]
+    pub fn awaited_name(&self, step: StepIndex) -> Option<&str> {
+        let planned = self.definition(step)?.answers_to()?;
+        let call = self.recorded_call(step);
+        let call = call.filter(|call| planned == STAND_IN && call.kind == CallKind::Wait);
+        let recorded = call.and_then(|call| call.target.as_str().strip_prefix(TARGET_PREFIX));
+        Some(recorded.unwrap_or(planned))
     }
 
     /// Whether the step is a `wait`.

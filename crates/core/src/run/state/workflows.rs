@@ -97,6 +97,8 @@ pub(in crate::run) struct Workflow {
     /// Whether any of its calls was ever dropped.
     pub(in crate::run) has_dropped: bool,
     pub(in crate::run) latest_signal: Option<LatestSignal>,
+    /// The waits whose signals have reached the function, and which it has not read.
+    pub(in crate::run) unread_signals: BTreeSet<StepIndex>,
     pub(in crate::run) holds: Holds,
     /// The recorded calls that the guard protects, and that the function ended without making again.
     pub(in crate::run) unmatched: Vec<Address>,

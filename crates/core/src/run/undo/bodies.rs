@@ -16,22 +16,6 @@ use crate::run::{LateOutput, LateResult, Rejected, Run, StepStatus};
 use crate::time::Timestamp;
 
 impl Run {
-    /// The step whose undo is next and waits for the step's body, with the time at which it begins regardless.
-    ///
-    /// The journal only shows that such a body may exist. But a turn that finds none begins the undo, so between turns
-    /// this is exact.
-    #[doc(hidden)]
-    pub fn awaited_body(&self) -> Option<(StepIndex, Timestamp)> {
-        let undoing = self.facts.undos.undoing.as_ref()?;
-        let (_, step) = *undoing.stack.last()?;
-        let is_next = !undoing.is_busy && !self.facts.children.are_open();
-        let is_awaited = is_next
-            && self.facts.undos.bodies.may_go_on(step)
-            && !self.keeps_undos_back()
-            && !self.is_held_by_rewind();
-        is_awaited.then(|| (step, undoing.since.after(limits::UNDO_WAIT)))
-    }
-
     /// Whether the next undo must not begin yet.
     pub(super) fn must_wait_for_body(&self, now: Timestamp) -> bool {
         self.awaited_body()

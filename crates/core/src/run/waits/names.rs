@@ -8,13 +8,9 @@
 
 use std::sync::Arc;
 
-use crate::event::{AddedEvent, CallKind};
-use crate::ids::{Seq, StepIndex};
+use crate::event::AddedEvent;
+use crate::ids::Seq;
 use crate::run::{LinkPlace, Run};
-use crate::workflow::signal_name::TARGET_PREFIX;
-
-/// The name of the signal in the form of every wait for a free name.
-pub(in crate::run) const STAND_IN: &str = "_any_name";
 
 /// The key of the signals that are sent to this name.
 pub(in crate::run) fn key_of(name: &str) -> Arc<str> {
@@ -53,16 +49,6 @@ pub(super) fn clarification(name: &Arc<str>) -> Option<AddedEvent> {
 }
 
 impl Run {
-    /// The name under which a step is answered: that of its signal, or its id if it asks a person.
-    #[doc(hidden)]
-    pub fn awaited_name(&self, step: StepIndex) -> Option<&str> {
-        let planned = self.definition(step)?.answers_to()?;
-        let call = self.recorded_call(step);
-        let call = call.filter(|call| planned == STAND_IN && call.kind == CallKind::Wait);
-        let recorded = call.and_then(|call| call.target.as_str().strip_prefix(TARGET_PREFIX));
-        Some(recorded.unwrap_or(planned))
-    }
-
     /// Folds `signal_named`, which has the number `seq`, and is about the event before it.
     pub(in crate::run) fn fold_signal_named(&mut self, name: &str, seq: Seq) {
         let key = key_of(name);

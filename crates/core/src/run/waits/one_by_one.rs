@@ -45,7 +45,9 @@ impl Run {
     /// The wait that the oldest signal for a blocked function would end.
     pub(in crate::run) fn next_to_signal(&self) -> Option<StepIndex> {
         let asking = &self.facts.agenda.asking;
-        if asking.is_empty() || !self.facts.signals.has_any() || !self.may_begin_work() {
+        let may_have_one =
+            !asking.is_empty() && self.facts.workflows.is_used() && self.facts.signals.has_any();
+        if !may_have_one || !self.may_begin_work() {
             return None;
         }
         // A signal belongs to the oldest wait that accepts it, also if a later wait is in a function that is ready.
@@ -61,9 +63,11 @@ impl Run {
         due.min().map(|(_, step)| step)
     }
 
-    /// Whether a signal is there for this wait, which ends as soon as its function is ready. It does not expire meanwhile.
+    /// Whether a signal is there for this wait, whose function is not ready for it yet. It does not expire meanwhile.
     pub(in crate::run) fn has_signal_waiting(&self, step: StepIndex) -> bool {
-        self.takes_signals_one_by_one(step) && self.signal_for(step).is_some()
+        self.takes_signals_one_by_one(step)
+            && self.signal_for(step).is_some()
+            && !self.parent_of(step).is_some_and(|it| self.is_blocked(it))
     }
 
     /// Whether the function of this workflow has dealt with its latest signal, and waits.
@@ -81,8 +85,8 @@ impl Run {
         })
     }
 
-    /// Before a decision ends a function for good, returns the signal that was still on its way there. Every such end
-    /// passes here, whether the function has returned, or a cancel, a timeout or a drop has stopped it.
+    /// Before a decision ends a function for good, returns the signals that it has not read. Every such end passes here,
+    /// whether the function has returned, or a cancel, a timeout or a drop has stopped it.
     pub(in crate::run) fn return_stranded_signals(&self, cx: &mut Context<'_>) {
         let stranded = |fact: &Fact| {
             let ends = matches!(
@@ -94,19 +98,23 @@ impl Run {
             let (code, _) = fact.step.filter(|_| ends)?;
             let workflow = self.parent_of(code)?;
             let record = self.record(workflow).filter(|it| it.code == Some(code))?;
-            let wait = self.signal_on_its_way(workflow, record)?;
-            Some(self.added(wait, AddedEvent::SignalReturned {}))
+            let mut waits = record.unread_signals.clone();
+            waits.extend(self.signal_on_its_way(workflow, record));
+            Some(waits)
         };
-        let returns = Vec::from_iter(cx.decision.events.iter().filter_map(stranded));
+        let waits = cx.decision.events.iter().filter_map(stranded).flatten();
+        let waits = waits.filter(|wait| self.may_return_signal(*wait));
+        let returns = waits.map(|wait| self.added(wait, AddedEvent::SignalReturned {}));
+        let returns = Vec::from_iter(returns);
         cx.decision.events.splice(..0, returns);
     }
 
-    /// The wait with the latest signal of a function, unless that signal has arrived or has gone back.
+    /// The wait with the latest signal of a function, unless that signal has arrived.
     fn signal_on_its_way(&self, workflow: StepIndex, record: &Workflow) -> Option<StepIndex> {
         let latest = record.latest_signal?;
         let said = self.live.functions.blocked.get(&workflow);
         let has_arrived = latest.has_arrived || said.is_some_and(|said| latest.ended <= said.after);
-        (!has_arrived && self.may_return_signal(latest.wait)).then_some(latest.wait)
+        (!has_arrived).then_some(latest.wait)
     }
 
     /// In the fold of a wait's end, remembers the signal that has completed it. Returns whether one has.

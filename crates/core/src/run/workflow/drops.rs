@@ -14,7 +14,7 @@
 //!
 //! Calls that a local call has made lie beside it in the run's graph, and not inside it. So each of them is dropped too.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use super::entry::{CutShort, Deciding};
 use super::request::Request;
@@ -29,13 +29,15 @@ use crate::workflow::{Call, DROPPING_RULES, WorkflowEntry};
 impl Deciding<'_, '_> {
     /// Decides the drops and the cancels of an entry.
     pub(super) fn take_cancels(&mut self, entry: &WorkflowEntry) -> Result<(), CutShort> {
+        let mut inside = self.calls_inside_dropped(entry)?;
         for id in &entry.drop {
             let Some((step, _)) = self.record()?.find(id) else {
                 continue;
             };
             let is_known_to_sdk = self.is_outcome_with_sdk(step, entry);
-            self.drop_call(step)?;
+            self.drop_call(step, inside.remove(&step).unwrap_or_default())?;
             self.cancel_call(step, is_known_to_sdk)?;
+            self.warn_of_spent_signal(step)?;
         }
         if self.record()?.has_dropped && !self.is_stopped() {
             self.end_stranded(entry)?;
@@ -48,20 +50,34 @@ impl Deciding<'_, '_> {
         Ok(())
     }
 
-    /// Stops a call that has begun, and the calls that were made inside it.
-    fn drop_call(&mut self, step: StepIndex) -> Result<(), CutShort> {
+    /// The calls in progress that were made inside those which an entry drops, at any depth, for each of the latter.
+    fn calls_inside_dropped(
+        &self,
+        entry: &WorkflowEntry,
+    ) -> Result<BTreeMap<StepIndex, Vec<StepIndex>>, CutShort> {
+        let (run, record) = (&*self.run, self.record()?);
+        let parents = entry.drop.iter().filter(|id| record.parents.contains(*id));
+        let parents = parents.filter_map(|id| Some((record.find(id)?.0, Vec::new())));
+        let mut inside = BTreeMap::from_iter(parents);
+        let Some(first) = inside.keys().next().copied() else {
+            return Ok(inside);
+        };
+        // A request to a model is a part of the body that has sent it, and runs to its end with that body.
+        let later = record.calls.range(first..).map(|(step, _)| *step);
+        for step in later.filter(|step| run.is_in_progress(*step) && !run.is_proxied(*step)) {
+            for caller in run.callers(step) {
+                inside.entry(caller).and_modify(|calls| calls.push(step));
+            }
+        }
+        Ok(inside)
+    }
+
+    /// Stops a call that has begun, and the calls `inside` it.
+    fn drop_call(&mut self, step: StepIndex, inside: Vec<StepIndex>) -> Result<(), CutShort> {
         if !self.run.may_be_dropped(step) {
             return Ok(());
         }
-        let (run, record) = (&*self.run, self.record()?);
-        let call = run.recorded_call(step);
-        let has_inner = call.is_some_and(|call| record.parents.contains(&call.id));
-        // A request to a model is a part of the body that has sent it, and runs to its end with that body.
-        let later = record.calls.range(step..).take_while(|_| has_inner);
-        let inner = later.map(|(inner, _)| *inner).filter(|inner| {
-            !run.is_proxied(*inner) && run.callers(*inner).any(|caller| caller == step)
-        });
-        for step in Vec::from_iter(inner.chain([step])) {
+        for step in inside.into_iter().chain([step]) {
             if self.run.may_be_dropped(step) {
                 self.apply(self.run.added(step, AddedEvent::CallDropped {}))?;
             }

@@ -187,6 +187,7 @@ impl<'l> Deciding<'_, 'l> {
         }
         self.take_calls(input)?;
         self.note_blocked(entry)?;
+        self.note_unread(entry)?;
         match &entry.end {
             // A replay run that has diverged from its source accepts neither an end nor a suspension.
             _ if self.run.miss().is_some() => Ok(()),

@@ -25,7 +25,6 @@ use crate::plan::{check_workflow, parse_duration, unknown_tool};
 use crate::retry::RetryPolicy;
 use crate::run::threads::InboxTerms;
 use crate::run::values::payloads::over_payload;
-use crate::run::waits::names::STAND_IN;
 use crate::time::Timestamp;
 use crate::tool::{ApprovalTerms, ToolCatalog, ToolError, ToolSpec};
 use crate::workflow::signal_name::{self, TARGET_PREFIX};
@@ -468,7 +467,7 @@ fn signal(name: &str, request: &mut Request) -> Result<(String, Value), String> 
         return Err(format!("wait.signal: {problem}"));
     }
     let planned = match signal_name::is_free(name) {
-        true => STAND_IN,
+        true => signal_name::STAND_IN,
         false => name,
     };
     Ok((

@@ -1,10 +1,14 @@
 //! Reads from a function's entries what `run/waits/one_by_one.rs` has to know: when the function is ready for its next
 //! signal, and which signals it will not read.
 
+use std::collections::BTreeSet;
+
 use super::entry::{CutShort, Deciding};
 use crate::event::{AddedEvent, Note};
 use crate::ids::{Seq, StepIndex};
+use crate::run::StepStatus;
 use crate::run::state::drops::Blocked;
+use crate::warning::WarningKind;
 use crate::workflow::{DROPPING_RULES, WorkflowEntry};
 
 impl Deciding<'_, '_> {
@@ -36,6 +40,30 @@ impl Deciding<'_, '_> {
         Ok(())
     }
 
+    /// Records how the function's unread signals have changed. If it is stopped, it gets no chance to return them itself.
+    pub(super) fn note_unread(&mut self, entry: &WorkflowEntry) -> Result<(), CutShort> {
+        let record = self.record()?;
+        let has_list =
+            entry.blocked || entry.suspend || entry.end.is_some() || !entry.calls.is_empty();
+        if !has_list
+            || entry.unread.is_empty() && record.unread_signals.is_empty()
+            || self.is_stopped()
+        {
+            return Ok(());
+        }
+        let listed = entry
+            .unread
+            .iter()
+            .filter_map(|id| Some(record.find(id)?.0));
+        let listed = BTreeSet::from_iter(listed.filter(|wait| self.run.may_return_signal(*wait)));
+        if listed == record.unread_signals {
+            return Ok(());
+        }
+        let unread = Vec::from_iter(listed.difference(&record.unread_signals).copied());
+        let read = Vec::from_iter(record.unread_signals.difference(&listed).copied());
+        self.note(&Note::SignalsUnread { unread, read })
+    }
+
     /// Returns the latest signal if the function suspends or ends without having made its wait, as changed code may.
     pub(super) fn return_skipped_signal(&mut self, entry: &WorkflowEntry) -> Result<(), CutShort> {
         let record = self.record()?;
@@ -49,6 +77,25 @@ impl Deciding<'_, '_> {
             true => self.return_signal(latest.wait),
             false => Ok(()),
         }
+    }
+
+    /// Warns if this dropped call is a workflow that has answered a signal by returning. It has read the signal, which
+    /// therefore cannot go back, and nobody will read its result.
+    pub(super) fn warn_of_spent_signal(&mut self, call: StepIndex) -> Result<(), CutShort> {
+        let latest = self.run.record(call).and_then(|it| it.latest_signal);
+        let is_spent =
+            latest.is_some_and(|it| !it.has_arrived && self.run.may_return_signal(it.wait));
+        if !is_spent || self.run.status_of(call) != Some(StepStatus::Completed) {
+            return Ok(());
+        }
+        let message = format!(
+            "the workflow {} has read a signal and returned, but its caller had given it up; race the wait for the \
+             signal itself, or give that wait a timeout",
+            self.run.name_of(call)
+        );
+        self.run
+            .notice(call, WarningKind::AbandonedEffect, &message);
+        self.commit()
     }
 
     /// Puts back the signal that has ended this wait, if there is one.

@@ -123,7 +123,7 @@ class Outbox:
         results, values, calls, record = self.results, self.values, self.calls, self._record
         if self.cancels or self.doubted is not None or self.is_careful or record.unreached or self.missed:
             return self._take_any(is_reading, overdue)
-        if len(calls) != 1 or len(results) > 1 or self.drops or (self.gate and (self.gate.waits or self.gate.is_owed)):
+        if len(calls) != 1 or len(results) > 1 or self.drops or (self.gate and self.gate.concerns_entries):
             return self._take_any(is_reading, overdue)
         # The usual entry has one call, the result before it, and nothing for the guard.
         (call,) = calls
@@ -180,6 +180,8 @@ class Outbox:
             self._add_rehearsal(parts)
         if self.gate and (self.gate.waits or self.gate.is_owed):
             self._add_blocked(self.gate, entry, parts)
+        if self.gate and (unread := self.gate.unread):
+            parts.append(b'"unread":%b' % encode(unread))
         entry.body = b",".join(parts) + b"}"
         return entry
 

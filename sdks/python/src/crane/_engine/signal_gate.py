@@ -53,6 +53,16 @@ class SignalGate:
                 self.is_owed, self._changed_at = True, time.monotonic()
 
     @property
+    def unread(self) -> list[str]:
+        """The ids of the waits whose signals have reached a handle that has not given them out."""
+        return [call.id for call in self._calls.unread if call.form.is_signal and call.seq is not None]
+
+    @property
+    def concerns_entries(self) -> bool:
+        """Whether an entry may have to say something about signals."""
+        return bool(self.waits or self.is_owed or self._calls.unread)
+
+    @property
     def is_blocked(self) -> bool:
         """Whether the code around each wait can do nothing until another call ends."""
         calls, exchange = self._calls, self._exchange

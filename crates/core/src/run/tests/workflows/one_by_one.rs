@@ -163,6 +163,36 @@ fn a_dropped_workflow_keeps_only_a_signal_that_has_reached_it() {
 }
 
 #[test]
+fn a_stopped_function_returns_the_signals_that_it_has_got_and_not_read() {
+    for (last_list, unused) in [(json!(["a"]), json!({"add": 1})), (json!([]), json!({}))] {
+        let mut flow = Flow::dropping();
+        flow.turn([signal("add", "a")]);
+        flow.say(json!({"calls": [wait("a", "add"), wait("b", "other")], "blocked": true}));
+        flow.say(json!({"blocked": true, "unread": ["a"]}));
+        flow.say(json!({"suspend": true, "unread": last_list}));
+        flow.crash();
+        flow.turn([Input::Cancel]);
+        assert_eq!(flow.unused(), unused);
+    }
+}
+
+#[test]
+fn a_drop_that_comes_too_late_for_a_signal_warns() {
+    for (entry, kinds) in [
+        (json!({"drop": ["c"]}), &["abandoned_effect"][..]),
+        (json!({}), &[]),
+    ] {
+        let mut flow = Flow::dropping();
+        flow.turn([signal("add", "a")]);
+        flow.say(json!({"calls": [{"id": "c", "workflow": "child"}]}));
+        flow.say_as(INNER, json!({"calls": [wait("a", "add")], "blocked": true}));
+        flow.say_as(INNER, json!({"end": {"output": "a"}}));
+        flow.say(entry);
+        assert_eq!(flow.warned("kind"), kinds);
+    }
+}
+
+#[test]
 fn a_signal_that_changed_code_does_not_wait_for_goes_back() {
     let mut flow = Flow::dropping();
     flow.say(json!({"calls": [wait("a", "add")], "suspend": true}));

@@ -119,6 +119,11 @@ impl Run {
             }
             Note::IfCancelled(noted) => record.if_cancelled.follow(noted),
             Note::Rules(version) => record.rules = version,
+            Note::SignalsUnread { unread, read } => {
+                record.unread_signals.extend(unread);
+                read.iter()
+                    .for_each(|wait| _ = record.unread_signals.remove(wait));
+            }
             Note::SignalArrived => self.note_arrival(workflow, self.seq),
             Note::CalledBy(caller) => {
                 self.facts.workflows.caller = Some(caller);

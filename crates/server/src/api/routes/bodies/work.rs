@@ -77,7 +77,7 @@ pub(super) struct DescribedEntry {
     #[schema(inline)]
     released: crane_api_types::WorkflowEntry,
     /// 3 if the new calls of this entry can be dropped, and the function says when it is `blocked`. Send it and the next
-    /// three members only if the task accepts `drop`.
+    /// four members only if the task accepts `drop`.
     #[schema(required = false)]
     rules: u8,
     /// Calls that their callers have cancelled, so that whatever runs under them stops. Decided before `cancel`.
@@ -87,6 +87,10 @@ pub(super) struct DescribedEntry {
     /// next signal.
     #[schema(required = false)]
     blocked: bool,
+    /// Waits whose signals the function has got and not yet read. They go back if it is stopped. Send the whole list in
+    /// every entry with calls, `blocked` or `suspend`.
+    #[schema(required = false)]
+    unread: Vec<String>,
     /// Sent once the attempt is over: the warnings that the run gets if the function has been cancelled, or is cancelled
     /// before its next attempt.
     #[schema(required = false)]
