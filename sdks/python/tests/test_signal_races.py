@@ -6,6 +6,7 @@ from collections.abc import Callable, Sequence
 from typing import Any
 
 import pytest
+from kit import eventually
 from replays import Way, pause
 
 import crane
@@ -107,6 +108,28 @@ def test_a_signal_that_has_only_won_a_race_is_not_read(way: Way):
     assert outcome(way, program, ["stop"]) == (True, {"stop": 1})
 
 
+@pytest.mark.parametrize(("reads", "unused"), [(False, {"go": 1}), (True, {})])
+def test_a_cancelled_run_lists_the_signal_that_it_has_not_read(way: Way, reads: bool, unused: dict[str, int]):
+    def program(ctx: crane.sync.Flow):
+        go: Any = ctx.first([ctx.start(ctx.signal, "go")])
+        if reads:
+            go.result()
+        pause()
+        try:
+            ctx.signal("never")
+        finally:
+            has_left.set()
+
+    has_left = threading.Event()
+    (handle := way.start(program)).signal("go")
+    eventually(lambda: any(one.text == "never" for one in way.server.client().waits(kind="signal")))
+    if way.replays:
+        has_left.wait()
+    handle.cancel()
+    run = way.server.client().wait(handle)
+    assert (run.status, run.model_dump().get("unused_signals") or {}) == ("cancelled", unused)
+
+
 @pytest.mark.parametrize("by_handle", [False, True])
 def test_an_attempt_that_reads_a_returned_signal_consumes_it(way: Way, by_handle: bool):
     def program(ctx: crane.sync.Flow):
@@ -165,3 +188,9 @@ def test_a_signal_may_have_any_name(way: Way):
         return await asyncio.gather(*(ctx.signal(name, str) for name in names))
 
     assert outcome(way, program, names) == ([f"{name}{position}" for position, name in enumerate(names)], {})
+
+
+def test_the_name_of_a_signal_is_a_string(way: Way):
+    data: Any = {"item": 1}
+    with pytest.raises(TypeError, match=r"invalid name .* of a signal; use a string"):
+        way.inbox.handle("run").signal(data)
