@@ -131,7 +131,8 @@ class Rules:
         if call.is_awaited and call.op == "step" and call.is_unsure:
             raise Undecided("a step is given up while it begins")
         call.is_awaited = False
-        self._unread_signal_goes_back(call)
+        if not call.function.stopped:
+            self._unread_signal_goes_back(call)
         if call.stage == "made" or call.op not in ("step", "workflow"):
             self._end(call, {})
 
@@ -176,9 +177,18 @@ class Rules:
             run, call.unread = call.function.run, None
             others = [one for one in self.functions.values() if one.run is run and one is not call.function]
             rivals = [wait for one in others for wait in one.open_calls("signal") if wait.node["name"] == signal.name]
-            if rivals or call.function.stopped:
+            if rivals:
                 raise Undecided("a signal goes back while another function goes on")
             run.signals = sorted([*run.signals, signal])
+
+    def _stopped_function_returns_signals(self, function: Function) -> bool:
+        """Its unread signals go back when it ends, which is when its own steps have. Returns whether there were any."""
+        unread = [call for call in function.calls if call.unread]
+        if not function.stopped or function.open_calls("step"):
+            return False
+        for call in unread:
+            self._unread_signal_goes_back(call)
+        return bool(unread)
 
     # Functions.
 
@@ -214,6 +224,8 @@ class Rules:
             return False
         if not (function.is_closing or function.open_calls("step")):
             self._end_stops_callees(function)
+            return True
+        if self._stopped_function_returns_signals(function):
             return True
         if function.open_calls() or self._undo_waits_for_body(function):
             return False

@@ -171,6 +171,13 @@ def test_signal_that_ctx_first_has_not_read_goes_back(plain: Plain):
     assert (read(trace), trace.end.unused_signals) == ([("4", "remove #1")], {"add": 1})
 
 
+@pytest.mark.parametrize("language", ["python"])
+def test_signal_that_dropped_function_has_not_read_goes_back(plain: Plain):
+    holder = workflow(together("ctx.first", signal("add"), sleep(1)), step(3), blocks=True)
+    trace = plain.trace(program(race("python", holder, sleep(4)), sleep(2), signal("add"), events=[send(3, "add")]))
+    assert read(trace) == [("9", "add #1")]
+
+
 def test_seed_gives_same_program_and_trace_in_another_process(plain: Plain):
     with closing(Plain(plain.language)) as other:
         for seed in range(8):
