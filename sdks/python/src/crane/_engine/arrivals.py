@@ -41,7 +41,7 @@ def close(attempt: "Attempt", order: Order) -> None:
 def tend(attempt: "Attempt", now: float) -> None:
     """Gives up a note that holds a replay up, as after a change of the code."""
     # A function that has not become idle may only be waiting for a loop that other code blocks.
-    is_busy = attempt in attempt.host.idle.watched
+    is_busy = attempt.host.idle.is_busy(attempt)
     progress = (attempt.record.claims, attempt.traffic and attempt.traffic.activity, is_busy and now)
     for order in attempt.orders:
         is_holding = bool(attempt.calls.fresh) and order.holds_calls(_is_asking(attempt))

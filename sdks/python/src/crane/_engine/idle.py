@@ -11,7 +11,7 @@ anything, so it is caught and run at once.
 import asyncio
 import contextvars
 import sys
-from collections.abc import Callable
+from collections.abc import Callable, Container
 from typing import TYPE_CHECKING, Any, TypeVar
 
 from .scope import current
@@ -33,6 +33,8 @@ class IdleWatcher:
     def __init__(self, loop: asyncio.AbstractEventLoop) -> None:
         self.watched: dict[Attempt, int] = {}
         """The functions that have something to do when they are idle, and for how many turns they have not been."""
+        self._probed: Container[Attempt] = ()
+        """The functions that the running probe has taken from `watched`."""
         self.last_task: object = None
         """A task that runs now, and is all that its function has to do until it awaits again."""
         self._loop = loop
@@ -50,6 +52,10 @@ class IdleWatcher:
         self.watched.setdefault(attempt, 0)
         if not self._is_probing:
             self._schedule()
+
+    def is_busy(self, attempt: "Attempt") -> bool:
+        """Whether the loop has yet to move a function on. Any thread that holds the host's lock may ask."""
+        return attempt in self.watched or attempt in self._probed
 
     def after_turn(self, action: Callable[[], None]) -> None:
         """Calls an action when the other functions of this turn of the loop have run, too."""
@@ -116,7 +122,8 @@ class IdleWatcher:
 
     def _probe(self, scheduled: int) -> None:
         watched, self._passed = self.watched, scheduled
-        # The clock's thread must find a busy function there at every moment.
+        # The clock's thread must find a busy function in one of these at every moment.
+        self._probed = watched
         self.watched = {
             attempt: turns + 1
             for attempt, turns in watched.items()
@@ -129,7 +136,7 @@ class IdleWatcher:
                 if attempt not in self.watched:
                     attempt.advance()
         finally:
-            self._is_probing, self._afterward = False, None
+            self._is_probing, self._afterward, self._probed = False, None, ()
             if self.watched:
                 self._schedule()
             for action in afterward:

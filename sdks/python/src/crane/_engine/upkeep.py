@@ -79,7 +79,7 @@ def is_idle(attempt: Attempt) -> bool:
 def _is_due_on_loop(attempt: Attempt) -> bool:
     """Whether it was woken, and its loop has yet to run it. Nothing would wake it for that again."""
     blocking = attempt.host.blocking
-    return attempt in attempt.host.idle.watched and not (blocking and blocking.scope.attempt is attempt)
+    return attempt.host.idle.is_busy(attempt) and not (blocking and blocking.scope.attempt is attempt)
 
 
 def can_leave(attempt: Attempt) -> bool:
