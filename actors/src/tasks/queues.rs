@@ -11,6 +11,7 @@
 
 mod acknowledged;
 mod bodies;
+mod body;
 mod claim;
 mod dismissal;
 mod due;
@@ -52,8 +53,8 @@ use crate::admission::gate::Verdict;
 use crate::observe::metrics::CallEnd;
 use crate::observe::metrics::tasks::{TaskMetrics, TaskOutcome};
 use acknowledged::Acknowledged;
-use bodies::AwaitedBody;
-pub(crate) use bodies::Body;
+use body::AwaitedBody;
+pub(crate) use body::Body;
 pub(crate) use claim::Offer;
 use dismissal::Dismissed;
 pub(crate) use due::{TaskUpdate, unavailable};
