@@ -126,7 +126,7 @@ fn a_late_output_ends_the_wait_and_reaches_the_undo() {
     let output = LateOutput {
         step: late.step.clone(),
         attempt: late.attempt,
-        output: late.output.clone().unwrap(),
+        output: late.output.unwrap(),
     };
     let command = || vec![Command::SettleLate(Box::new(output.clone()))];
     assert_eq!(flow.try_commands(command()), [Ok(())]);
