@@ -155,7 +155,8 @@ def test_a_frozen_worker_blocks_its_repeat_only_until_the_timeout_and_never_comm
 
 @pytest.mark.short_with(dialect=["postgresql"])
 def test_a_function_that_outlives_its_timeout_commits_nothing(office: Office) -> None:
-    runs = office.book(BOOK, "wait", timeout="500ms")
+    # An undo would wait for the function, so the run could not end first.
+    runs = office.book(BOOK, "wait", way="no undo", timeout="500ms")
     assert runs.failure() == ("timeout", 1)
     runs.open("inside")
     runs.reach("returned")
