@@ -80,7 +80,8 @@ def test_the_timeout_does_not_fail_a_commit_although_it_fails_that_of_a_step(off
         control = office.book(BOOK, way="control", timeout=TIMEOUT)
         await_doubt(runs)
         office.await_locks("transactionid")
-        assert (control.failure(), control.count("undone")) == (("timeout", 1), 1)
+        control.each(lambda case: bool(case.expect("book.1", "failed")))
+    assert (control.failure(), control.count("undone")) == (("timeout", 1), 1)
     assert (runs.author(), runs.written(), runs.count("called"), runs.count("undone")) == (1, (1, 1), 1, 0)
 
 
@@ -98,7 +99,7 @@ def test_a_silent_database_is_awaited_for_several_timeouts(office: Office) -> No
     with office.committing(timeout=TIMEOUT) as runs:
         office.relay.hang()
     await_doubt(runs)
-    fresh = office.book(BOOK, timeout=TIMEOUT, retry=2)
+    fresh = office.book(BOOK, way="no undo", timeout=TIMEOUT, retry=2)
     assert fresh.failure() == ("timeout", 2)
     office.relay.restore()
     assert (runs.author(), runs.written(), runs.count("called"), fresh.written()) == (1, (1, 1), 1, (0, 0))
