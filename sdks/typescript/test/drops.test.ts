@@ -12,12 +12,16 @@ import { startSpy } from './spy.js'
 const input = z.object({ id: z.string() })
 type Input = z.infer<typeof input>
 
+/** A child is a run of its own, and hears of its drop a moment after its parent. These wait for that. */
+const DROPPED_CHILDREN = ['child', 'both']
+
 const refund = step('refund', ({ id }: Input) => open(`${id} refunded`))
 const charge = step(
   'charge',
   async ({ id }: Input) => {
     open(`${id} begun`)
     await passage(`${id} may end`)
+    if (DROPPED_CHILDREN.includes(id)) await orderToStop(current().runId)
     open(current().abortSignal.aborted ? `${id} aborted` : `${id} charged`)
     return 'charged'
   },
@@ -43,6 +47,12 @@ const follow = worker.workflow('follow', {
 const crawl = worker.tool('crawl', { input, interruptible: true, run: (one, { signal }) => untilAborted(one, signal) })
 const { node, client } = await serve()
 const options = { concurrency: true, timeout: 120_000 }
+
+async function orderToStop(runId: string): Promise<void> {
+  for await (const { type, data } of client.events(runId)) {
+    if (type === 'parent_ordered' && (data as { command?: string }).command === 'stop') return
+  }
+}
 
 /** Lets a call lose a race once it has begun, and then lets its step end. */
 async function lose(ctx: Flow, id: string, call: Promise<unknown>): Promise<void> {
