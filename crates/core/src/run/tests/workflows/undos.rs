@@ -124,7 +124,7 @@ fn a_late_output_ends_the_wait_and_reaches_the_undo() {
     let (mut flow, _queues) = cancelled_while_booking();
     let late = flow.late_success(1);
     let output = LateOutput {
-        step: late.step.clone(),
+        step: late.step,
         attempt: late.attempt,
         output: late.output.unwrap(),
     };
