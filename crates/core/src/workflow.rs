@@ -25,7 +25,7 @@ use crate::json::Json;
 
 pub use answer::{Answer, AnswerStatus, Item, ItemError, LocalStart, OverReason};
 pub use call::{Call, Callee};
-pub(crate) use call::{IfChanged, Options, ReplayMode, UndoOptions, UndoWord};
+pub(crate) use call::{IfChanged, Options, ReplayMode, UndoKind, UndoOptions, UndoWord};
 pub(crate) use entry::DROPPING_RULES;
 #[doc(hidden)]
 pub use entry::{CallError, LocalResult, ReceivedEntry, WorkflowEnd, WorkflowEntry};

@@ -22,6 +22,7 @@ mod decide;
 mod durability;
 mod ending;
 pub(super) mod fold;
+mod function_ends;
 pub(super) mod hold;
 mod hooks;
 pub(super) mod messages;

@@ -187,15 +187,36 @@ pub(crate) enum ReplayMode {
     Enter,
 }
 
+/// The option that has named the undo of a call.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum UndoKind {
+    /// It runs only if the run fails or is cancelled.
+    Undo,
+    /// It also runs when the run completes.
+    CleanUp,
+}
+
+impl UndoKind {
+    pub(crate) fn option(self) -> &'static str {
+        match self {
+            Self::Undo => "undo",
+            Self::CleanUp => "clean_up",
+        }
+    }
+}
+
 impl Options {
-    /// Moves a clean-up into `undo`, since it is one in all but one respect. Returns whether there was one.
-    pub(crate) fn take_clean_up(&mut self) -> Result<bool, String> {
+    /// Moves a clean-up into `undo`, since it is one in all but one respect. Returns which of them `undo` then is.
+    pub(crate) fn take_clean_up(&mut self) -> Result<UndoKind, String> {
         match self.clean_up.take() {
             Some(_) if self.undo.is_some() => {
                 Err("options.clean_up: also runs if the run fails, so leave undo out".to_owned())
             }
-            Some(clean_up) => Ok(self.undo.replace(clean_up).is_none()),
-            None => Ok(false),
+            Some(clean_up) => {
+                self.undo = Some(clean_up);
+                Ok(UndoKind::CleanUp)
+            }
+            None => Ok(UndoKind::Undo),
         }
     }
 

@@ -125,10 +125,7 @@ impl Run {
             // What people ask of it.
             (_, Command::Signal(signal)) => self.route_signal(cx, *signal)?,
             (_, Command::Cancel) => self.request_cancel(cx)?,
-            (Completed | Failed | Cancelled, Command::UndoAgain(late)) => {
-                self.undo_again(cx, &late)?
-            }
-            (_, Command::UndoAgain(_)) => self.control(cx, Control::Undo)?,
+            (_, Command::UndoAgain(late)) => self.undo_again(cx, &late)?,
             (_, Command::Control(control)) => self.control(cx, control)?,
             // If the run itself is delayed, both commands mean that it shall start now.
             (Pending | Running, Command::SkipTimer | Command::TryAllNow)
@@ -277,9 +274,7 @@ impl Run {
             }
             (_, Control::Pause) => return self.refuse("pause"),
             (_, Control::Resume) => return self.refuse("resume"),
-            (Completed | Failed | Cancelled, Control::Undo) => return self.undo_again(cx, &[]),
-            (_, Control::Undo) if self.is_undoing() => {}
-            (_, Control::Undo) => return self.refuse("undo"),
+            (_, Control::Undo) => return self.undo_again(cx, &[]),
         }
         Ok(())
     }

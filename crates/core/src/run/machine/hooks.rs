@@ -17,9 +17,8 @@
 //! * replays: `skip_idle_time`
 //! * rewinds: `follow_marks`
 //! * threads: `look_for_messages`
-//! * waits: `give_signals`, `return_stranded_signals`
-//! * workflow: `after_proxied`, `answer_functions`, `end_claims`, `remember_response`, `serve_waiting`,
-//!   `warn_of_skipped`
+//! * waits: `give_signals`
+//! * workflow: `after_proxied`, `answer_functions`, `end_claims`, `remember_response`, `serve_waiting`
 //!
 //! # `machine/decide.rs`: a command goes to its handler
 //!

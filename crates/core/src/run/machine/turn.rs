@@ -263,10 +263,7 @@ impl Run {
             doubts::intercept_failures(self, cx);
         }
         if self.facts.workflows.is_used() {
-            self.warn_of_skipped(cx);
-        }
-        if self.facts.signals.is_used() {
-            self.return_stranded_signals(cx);
+            self.wind_up_functions(cx);
         }
         if self.live.noticed.get().is_some() {
             self.record_noticed(cx);

@@ -50,6 +50,28 @@ impl Run {
         self.warnings_in_any_phase(step, given, entry)
     }
 
+    /// The warnings that a step has given, in their stored form and without those that its workflow is quiet about.
+    pub(in crate::run) fn wanted_warnings(
+        &self,
+        step: StepIndex,
+        given: &[Warning],
+    ) -> impl Iterator<Item = Warning> {
+        let wanted = given
+            .iter()
+            .filter(move |it| !self.is_quiet(step, &it.kind));
+        wanted.map(move |warning| {
+            // A warning may name another step. If the run has no such step, the warning is about this one.
+            let named = warning.step.as_ref();
+            let about = named.and_then(|address| self.find(address.as_str()));
+            Warning {
+                kind: warning.kind.clone(),
+                step: self.address(about.unwrap_or(step)),
+                message: shortened(&warning.message),
+                count: warning.count.max(1),
+            }
+        })
+    }
+
     /// The fact that gives several warnings about a step, as `warnings_of` makes it, but whatever the run's phase is.
     /// This is for a decision that reopens the run first.
     pub(super) fn warnings_in_any_phase(
@@ -68,16 +90,7 @@ impl Run {
         // Add the warnings to a copy of the run's bounded list, to record only those that the fold will have room for.
         let mut trial = known.clone();
         let mut warnings = Vec::<Warning>::new();
-        for warning in given.iter().filter(|one| !self.is_quiet(step, &one.kind)) {
-            // A warning may name another step. If the run has no such step, the warning is about this one.
-            let named = warning.step.as_ref();
-            let about = named.and_then(|address| self.find(address.as_str()));
-            let warning = Warning {
-                kind: warning.kind.clone(),
-                step: self.address(about.unwrap_or(step)),
-                message: shortened(&warning.message),
-                count: warning.count.max(1),
-            };
+        for warning in self.wanted_warnings(step, given) {
             if !may_count && known.has(&warning) || !trial.add(warning.clone(), self.seq) {
                 continue;
             }

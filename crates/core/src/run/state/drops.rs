@@ -36,8 +36,27 @@ pub(in crate::run) struct LatestSignal {
 #[derive(Clone, Copy, Debug)]
 pub(in crate::run) struct Blocked {
     pub(in crate::run) attempt: Attempt,
-    /// The function has got all ends up to this event.
-    pub(in crate::run) after: Seq,
+    pub(in crate::run) known: KnownEnds,
+}
+
+/// The ends of calls that a blocked function has got.
+#[derive(Clone, Copy, Debug)]
+pub(in crate::run) enum KnownEnds {
+    /// All up to this event.
+    UpTo(Seq),
+    /// An earlier SDK never says that it is blocked. It counts as having got every end, and so gets its signals as they
+    /// come.
+    Assumed,
+}
+
+impl Blocked {
+    /// Whether the function has got the end that this event has recorded.
+    pub(in crate::run) fn has_got(self, end: Seq) -> bool {
+        match self.known {
+            KnownEnds::UpTo(last) => end <= last,
+            KnownEnds::Assumed => true,
+        }
+    }
 }
 
 impl Cancelling {

@@ -12,7 +12,7 @@ use crate::ids::{Attempt, StepIndex};
 use crate::json::Json;
 use crate::limits;
 use crate::run::machine::context::Context;
-use crate::run::{LateOutput, LateResult, Rejected, Run, StepStatus};
+use crate::run::{LateOutput, LateResult, Phase, Rejected, Run, StepStatus};
 use crate::time::Timestamp;
 
 impl Run {
@@ -95,6 +95,11 @@ impl Run {
         cx: &mut Context<'_>,
         late: &[LateResult],
     ) -> Result<(), Rejected> {
+        match self.phase {
+            Phase::Completed | Phase::Failed | Phase::Cancelled => {}
+            _ if self.is_undoing() => return Ok(()),
+            _ => return self.refuse("undo"),
+        }
         let overtaking = late.iter().filter_map(|late| self.overtaking(late));
         let mut overtaking = Vec::from_iter(overtaking.filter(|it| it.is_repeatable));
         overtaking.dedup_by_key(|it| it.step);

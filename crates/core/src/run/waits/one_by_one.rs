@@ -17,7 +17,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use super::names::key_of;
-use crate::event::{AddedEvent, Event, Fact, WaitKind};
+use crate::event::{AddedEvent, Fact, WaitKind};
 use crate::ids::StepIndex;
 use crate::run::machine::context::Context;
 use crate::run::state::drops::LatestSignal;
@@ -80,40 +80,28 @@ impl Run {
         }
         let said = self.live.functions.blocked.get(&workflow);
         said.is_some_and(|said| {
-            let has_latest = |latest: LatestSignal| latest.ended <= said.after;
+            let has_latest = |latest: LatestSignal| said.has_got(latest.ended);
             said.attempt == self.last_attempt(code) && record.latest_signal.is_none_or(has_latest)
         })
     }
 
-    /// Before a decision ends a function for good, returns the signals that it has not read. Every such end passes here,
-    /// whether the function has returned, or a cancel, a timeout or a drop has stopped it.
-    pub(in crate::run) fn return_stranded_signals(&self, cx: &mut Context<'_>) {
-        let stranded = |fact: &Fact| {
-            let ends = matches!(
-                fact.event,
-                Event::StepCompleted { .. }
-                    | Event::StepFailed { .. }
-                    | Event::StepCancelled { .. }
-            );
-            let (code, _) = fact.step.filter(|_| ends)?;
-            let workflow = self.parent_of(code)?;
-            let record = self.record(workflow).filter(|it| it.code == Some(code))?;
-            let mut waits = record.unread_signals.clone();
-            waits.extend(self.signal_on_its_way(workflow, record));
-            Some(waits)
+    /// The facts that put back the signals which the function of this workflow has not read, for when it ends.
+    pub(in crate::run) fn returns_of_unread_signals(&self, workflow: StepIndex) -> Vec<Fact> {
+        let Some(record) = self.record(workflow) else {
+            return Vec::new();
         };
-        let waits = cx.decision.events.iter().filter_map(stranded).flatten();
-        let waits = waits.filter(|wait| self.may_return_signal(*wait));
-        let returns = waits.map(|wait| self.added(wait, AddedEvent::SignalReturned {}));
-        let returns = Vec::from_iter(returns);
-        cx.decision.events.splice(..0, returns);
+        let mut waits = record.unread_signals.clone();
+        waits.extend(self.signal_on_its_way(workflow, record));
+        waits.retain(|wait| self.may_return_signal(*wait));
+        let returned = |wait| self.added(wait, AddedEvent::SignalReturned {});
+        Vec::from_iter(waits.into_iter().map(returned))
     }
 
     /// The wait with the latest signal of a function, unless that signal has arrived.
     fn signal_on_its_way(&self, workflow: StepIndex, record: &Workflow) -> Option<StepIndex> {
         let latest = record.latest_signal?;
         let said = self.live.functions.blocked.get(&workflow);
-        let has_arrived = latest.has_arrived || said.is_some_and(|said| latest.ended <= said.after);
+        let has_arrived = latest.has_arrived || said.is_some_and(|said| said.has_got(latest.ended));
         (!has_arrived).then_some(latest.wait)
     }
 

@@ -207,7 +207,7 @@ impl Deciding<'_, '_> {
                 && call.kind != CallKind::Invalid
                 && Some(call.form) == form
                 && !has_other_terms
-                && self.run.has_clean_up(step) == request.cleans_up
+                && self.run.has_clean_up(step) == request.has_clean_up()
                 && request.replaces.is_none()
         };
         self.run.last_attempt(step).0 > 0 && !self.run.is_wait(step)
@@ -243,7 +243,7 @@ impl Deciding<'_, '_> {
             .numbers
             .get(&*prefix)
             .map_or(1, |highest| highest + 1);
-        let cleans_up = request.cleans_up && request.undo.is_some();
+        let has_clean_up = request.has_clean_up();
         let call = RecordedCall {
             id: request.id.clone(),
             parent: request.parent.clone(),
@@ -254,7 +254,7 @@ impl Deciding<'_, '_> {
             form,
             guard: request.guard,
             input: request.input.clone(),
-            undo: request.undo.take(),
+            undo: request.undo.take().map(|undo| undo.call),
             replaces: request.replaces.take(),
             after: self.read(),
         };
@@ -264,7 +264,7 @@ impl Deciding<'_, '_> {
             self.run
                 .about(self.workflow, Event::CallAdded(Arc::new(call))),
         )?;
-        if cleans_up {
+        if has_clean_up {
             self.apply(
                 self.run
                     .added(step, crate::event::AddedEvent::CleanUpSet {}),

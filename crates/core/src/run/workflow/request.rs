@@ -7,28 +7,26 @@
 //! Reading never fails. An invalid call, such as one of an unknown tool, becomes a request with a `refusal`. It is
 //! recorded like any call and fails at once, so the function gets the error from that call, and so does each replay.
 
+mod waits;
+
 use std::sync::Arc;
 
-use serde::Deserialize;
 use serde_json::{Map, Value, json};
 
 use super::form::{PURE, form, local, word};
-use crate::approvers::Approvers;
-use crate::event::{APPROVAL, ASK, AddedEvent, CallKind, CallSite, Event, Guard, INBOX, SLEEP};
+use crate::event::{AddedEvent, CallKind, CallSite, Event, Guard, INBOX};
 use crate::expr::depth;
 use crate::ids::ToolName;
 use crate::json::Json;
 use crate::limits::{self, Limits};
 use crate::model::task::THREAD;
 use crate::model::{AGENT, LLM};
-use crate::plan::{check_workflow, parse_duration, unknown_tool};
+use crate::plan::{check_workflow, unknown_tool};
 use crate::retry::RetryPolicy;
-use crate::run::threads::InboxTerms;
 use crate::run::values::payloads::over_payload;
 use crate::time::Timestamp;
 use crate::tool::{ApprovalTerms, ToolCatalog, ToolError, ToolSpec};
-use crate::workflow::signal_name::{self, TARGET_PREFIX};
-use crate::workflow::{Call, IfChanged, Options};
+use crate::workflow::{Call, IfChanged, Options, UndoKind};
 
 /// A parsed call.
 pub(super) struct Request {
@@ -38,9 +36,7 @@ pub(super) struct Request {
     /// Its target and its label, by which the guard compares calls.
     pub(super) site: CallSite,
     pub(super) input: Json,
-    pub(super) undo: Option<Json>,
-    /// Whether that undo also runs when the run completes.
-    pub(super) cleans_up: bool,
+    pub(super) undo: Option<Undo>,
     pub(super) form: Json,
     pub(super) guard: Guard,
     pub(super) if_changed: Option<IfChanged>,
@@ -59,32 +55,19 @@ pub(super) struct Request {
     pub(super) refusal: Option<ToolError>,
 }
 
+/// The undo or the clean-up of a call.
+pub(super) struct Undo {
+    pub(super) kind: UndoKind,
+    /// Its tool and its input, as the record keeps them.
+    pub(super) call: Json,
+}
+
 /// The context for reading a call: the known tools, the limits and the time.
 #[derive(Clone, Copy)]
 pub(super) struct Reader<'a> {
     pub(super) catalog: Option<&'a dyn ToolCatalog>,
     pub(super) limits: &'a Limits,
     pub(super) now: Timestamp,
-}
-
-/// What a call waits for.
-#[derive(Default, Deserialize)]
-#[serde(default, deny_unknown_fields)]
-struct Wait {
-    r#for: Option<String>,
-    until: Option<String>,
-    signal: Option<String>,
-    approval: Option<String>,
-    ask: Option<String>,
-    schema: Option<Value>,
-    approvers: Option<Value>,
-    #[serde(deserialize_with = "is_present")]
-    default: bool,
-}
-
-/// Reads only whether a member is there, so that `"default": null` counts as a default too.
-fn is_present<'de, D: serde::Deserializer<'de>>(deserializer: D) -> Result<bool, D::Error> {
-    serde::de::IgnoredAny::deserialize(deserializer).map(|_| true)
 }
 
 impl Request {
@@ -116,6 +99,11 @@ impl Request {
     /// Whether the call may do something that a person could have forbidden, as [`CallKind::has_effect`] defines it.
     pub(super) fn has_effect(&self) -> bool {
         self.kind.has_effect(&self.site.target, self.guard)
+    }
+
+    /// Whether it has a clean-up.
+    pub(super) fn has_clean_up(&self) -> bool {
+        (self.undo.as_ref()).is_some_and(|undo| undo.kind == UndoKind::CleanUp)
     }
 
     /// Whether it is a wait for a person, or a workflow that may have one.
@@ -160,7 +148,6 @@ impl Reader<'_> {
             },
             input: input.cloned().unwrap_or_else(|| Json::from_trusted("{}")),
             undo: None,
-            cleans_up: false,
             form: Json::null(),
             guard: Guard::Ignored,
             if_changed: None,
@@ -188,7 +175,7 @@ impl Reader<'_> {
             return Err(refusal.to_string());
         }
         let mut options = call.read_options()?;
-        request.cleans_up = options.take_clean_up()?;
+        let undo_kind = options.take_clean_up()?;
         (request.if_changed, request.approve) = (options.if_changed, options.approval()?);
         request.needs_approval = request.approve.is_some();
         request.reconcile = self.reconcile(call, &mut options)?;
@@ -211,7 +198,7 @@ impl Reader<'_> {
                 step.insert("plan".into(), json!(name));
             }
             (None, None, None, None, Some(wait)) if wait.to_value().get(INBOX).is_some() => {
-                inbox(wait, &options, request, &mut step)?
+                waits::inbox(wait, &options, request, &mut step)?
             }
             (None, None, None, None, Some(wait)) => self.wait(wait, request, &mut step)?,
             _ => {
@@ -223,12 +210,12 @@ impl Reader<'_> {
         check_call(call, request)?;
         request.is_interruptible = is_interruptible(&options, request)?;
         if let Some(timeout) = options.timeout.take_if(|_| request.kind == CallKind::Wait) {
-            request.input = with_timeout(&request.input, &timeout)?;
+            request.input = waits::with_timeout(&request.input, &timeout)?;
         }
         let is_transaction = options.transaction && request.kind == CallKind::Step;
         // `step` is empty only for a local call that has got one of the common forms.
         if !step.is_empty() {
-            self.undo(&options, request, &mut step)?;
+            self.undo(undo_kind, &options, request, &mut step)?;
             request.form = form(step, options, request, call.plans.as_ref());
         }
         // A transaction is safe to repeat only under its own reference, and a changed call would get another one. So
@@ -353,81 +340,10 @@ impl Reader<'_> {
         Ok(())
     }
 
-    /// Parses a wait. Its form reads times, questions and defaults from the input, so that different values share one
-    /// form.
-    fn wait(
-        self,
-        written: &Json,
-        request: &mut Request,
-        step: &mut Map<String, Value>,
-    ) -> Result<(), String> {
-        let wait: Wait =
-            serde_json::from_str(written.as_str()).map_err(|error| format!("wait: {error}"))?;
-        let (target, mut form) = match (
-            &wait.r#for,
-            &wait.until,
-            &wait.signal,
-            &wait.approval,
-            &wait.ask,
-        ) {
-            (Some(time), None, None, None, None) => {
-                parse_duration(time).map_err(|problem| format!("wait: {problem}"))?;
-                (SLEEP.to_owned(), json!("${input['for']}"))
-            }
-            (None, Some(time), None, None, None) => {
-                let latest = self.now.after(limits::LONGEST_DURATION);
-                if !time.parse::<Timestamp>().is_ok_and(|time| time <= latest) {
-                    return Err(format!(
-                        "wait: \"{time:.64}\" is not a time such as 2027-01-31T09:00:00Z within the next 365 days"
-                    ));
-                }
-                (SLEEP.to_owned(), json!({ "until": "${input['until']}" }))
-            }
-            (None, None, Some(name), None, None) => signal(name, request)?,
-            (None, None, None, Some(_), None) => (
-                APPROVAL.to_owned(),
-                json!({ "approval": "${input['approval']}" }),
-            ),
-            (None, None, None, None, Some(_)) => {
-                (ASK.to_owned(), json!({ "ask": "${input['ask']}" }))
-            }
-            _ => {
-                return Err(
-                    "wait: needs exactly one of for, until, signal, approval and ask".to_owned(),
-                );
-            }
-        };
-        (request.kind, request.site.target) = (CallKind::Wait, ToolName::new(target));
-        if request.needs_approval {
-            return Err("options: a wait cannot have \"approve\"; leave it out".to_owned());
-        }
-        if let Some(written) = &wait.approvers {
-            let read = match wait.approval {
-                Some(_) => Approvers::read(written),
-                None => Err("is for an approval: leave it out".to_owned()),
-            };
-            read.map_err(|problem| format!("wait.approvers: {problem}"))?;
-        }
-        if let Some((catalog, schema)) = self.catalog.zip(wait.schema.as_ref()) {
-            catalog
-                .check_schema(schema)
-                .map_err(|problem| format!("wait.schema: {problem}"))?;
-        }
-        if let Some(form) = form.as_object_mut() {
-            form.extend(wait.schema.map(|schema| ("schema".to_owned(), schema)));
-            form.extend(wait.approvers.map(|named| ("approvers".to_owned(), named)));
-            form.extend(
-                wait.default
-                    .then(|| ("default".to_owned(), json!("${input['default']}"))),
-            );
-        }
-        step.insert("wait".into(), form);
-        Ok(())
-    }
-
     /// Parses the option `undo`. Only the undo's tool and retry policy go into the form.
     fn undo(
         self,
+        kind: UndoKind,
         options: &Options,
         request: &mut Request,
         step: &mut Map<String, Value>,
@@ -435,11 +351,7 @@ impl Reader<'_> {
         let Some(undo) = &options.undo else {
             return Ok(());
         };
-        let option = if request.cleans_up {
-            "clean_up"
-        } else {
-            "undo"
-        };
+        let option = kind.option();
         self.spec(&undo.tool)
             .map_err(|problem| format!("options.{option}: {problem}"))?;
         let text = serde_json::to_string(undo).map_err(|error| error.to_string())?;
@@ -450,7 +362,8 @@ impl Reader<'_> {
                 limits::UNDO_BYTES
             ));
         }
-        request.undo = Some(Json::from_string(text));
+        let call = Json::from_string(text);
+        request.undo = Some(Undo { kind, call });
         let mut form = json!({ "tool": undo.tool });
         if let Some(retry) = &undo.retry {
             form["retry"] = retry.clone();
@@ -458,56 +371,6 @@ impl Reader<'_> {
         step.insert("undo".into(), form);
         Ok(())
     }
-}
-
-/// The target and the form of a wait for a signal.
-fn signal(name: &str, request: &mut Request) -> Result<(String, Value), String> {
-    if let Err(problem) = signal_name::check(name) {
-        request.site.target = ToolName::new(format!("{TARGET_PREFIX}{name:.64}"));
-        return Err(format!("wait.signal: {problem}"));
-    }
-    let planned = match signal_name::is_free(name) {
-        true => signal_name::STAND_IN,
-        false => name,
-    };
-    Ok((
-        format!("{TARGET_PREFIX}{name}"),
-        json!({ "signal": planned }),
-    ))
-}
-
-/// Reads an inbox call, which waits for the messages of a thread. Its form is that of a sleep, so the plan language
-/// needs no such wait, and no plan can have one.
-fn inbox(
-    wait: &Json,
-    options: &Options,
-    request: &mut Request,
-    step: &mut Map<String, Value>,
-) -> Result<(), String> {
-    // With this class, the guard compares the call only with recorded calls of its own target: inbox calls that
-    // received messages. In a strict workflow, any unreached call still holds it.
-    (request.kind, request.guard) = (CallKind::Wait, Guard::Repeatable);
-    request.site.target = ToolName::new(INBOX);
-    InboxTerms::read(wait).map_err(|problem| format!("inbox: {problem}"))?;
-    let has_options = options.of_plans().iter().any(|(_, value)| value.is_some());
-    if has_options || request.needs_approval || options.undo.is_some() {
-        return Err("options: an inbox call has none; limit its time with within".to_owned());
-    }
-    step.insert("wait".into(), json!("0s"));
-    Ok(())
-}
-
-/// Adds the timeout of a wait to its input. If it were in the form, each computed timeout would use up one of the
-/// run's limited number of forms.
-fn with_timeout(input: &Json, timeout: &Value) -> Result<Json, String> {
-    let text = timeout.as_str();
-    let text = text.ok_or("timeout: must be a duration such as \"5s\"")?;
-    parse_duration(text).map_err(|problem| format!("timeout: {problem}"))?;
-    let members = input.as_str().trim_ascii_start().strip_prefix('{');
-    let members = members.ok_or("wait: must be an object")?;
-    Ok(Json::from_string(format!(
-        r#"{{"timeout":{timeout},{members}"#
-    )))
 }
 
 /// Reads the option `interruptible`. An interrupted call may have done a part of its work, which is only safe for a

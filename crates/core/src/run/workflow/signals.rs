@@ -5,9 +5,9 @@ use std::collections::BTreeSet;
 
 use super::entry::{CutShort, Deciding};
 use crate::event::{AddedEvent, Note};
-use crate::ids::{Seq, StepIndex};
+use crate::ids::StepIndex;
 use crate::run::StepStatus;
-use crate::run::state::drops::Blocked;
+use crate::run::state::drops::{Blocked, KnownEnds};
 use crate::warning::WarningKind;
 use crate::workflow::{DROPPING_RULES, WorkflowEntry};
 
@@ -15,12 +15,11 @@ impl Deciding<'_, '_> {
     /// Notes whether the function is blocked, once the calls of its entry are added.
     pub(super) fn note_blocked(&mut self, entry: &WorkflowEntry) -> Result<(), CutShort> {
         let goes_on = entry.end.is_none() && !entry.suspend;
-        let after = match entry.rules {
-            // An earlier SDK never says that it is blocked, and gets its signals as they come.
-            ..DROPPING_RULES => Seq(u64::MAX),
+        let known = match entry.rules {
+            ..DROPPING_RULES => KnownEnds::Assumed,
             // A stopped function cannot act on a signal, which therefore goes back when the function ends.
             _ if self.is_stopped() => return Ok(()),
-            _ if entry.blocked || entry.end.is_some() => self.read(),
+            _ if entry.blocked || entry.end.is_some() => KnownEnds::UpTo(self.read()),
             _ => {
                 // The function may be about to make further waits, which count as made together with these.
                 if entry.calls.iter().any(|call| call.wait.is_some()) {
@@ -31,7 +30,7 @@ impl Deciding<'_, '_> {
         };
         let attempt = self.reply.attempt;
         let blocked = &mut self.run.live.functions.blocked;
-        blocked.insert(self.workflow, Blocked { attempt, after });
+        blocked.insert(self.workflow, Blocked { attempt, known });
         // Usually a new call or the end of the attempt shows in the journal that the latest signal has arrived.
         let latest = self.record()?.latest_signal;
         if goes_on && latest.is_some_and(|it| !it.has_arrived && it.ended <= self.read()) {

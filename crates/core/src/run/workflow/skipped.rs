@@ -9,13 +9,13 @@
 //!   it is cancelled, and the run has ended ───> late warnings, which the runtime stores beside the run
 //! ```
 
-use crate::event::{Event, Fact, Note, SkippedCalls};
+use crate::event::{Fact, Note, SkippedCalls};
 use crate::ids::{Attempt, StepIndex};
 use crate::limits::WARNINGS;
 use crate::run::machine::context::Context;
 use crate::run::state::skipped::IfCancelled;
 use crate::run::{Phase, Run, StepStatus};
-use crate::warning::{Warning, shortened};
+use crate::warning::Warning;
 use crate::workflow::ReceivedEntry;
 
 impl Run {
@@ -55,24 +55,9 @@ impl Run {
         (record.code == Some(code)).then_some(&record.if_cancelled)
     }
 
-    /// The warnings of a function in their stored form, without those that its workflow is quiet about.
-    fn wanted_among(&self, code: StepIndex, sent: &[Warning]) -> impl Iterator<Item = Warning> {
-        let wanted = sent.iter().filter(move |it| !self.is_quiet(code, &it.kind));
-        wanted.take(WARNINGS).map(move |warning| {
-            let named = warning.step.as_ref();
-            let about = named.and_then(|address| self.find(address.as_str()));
-            Warning {
-                kind: warning.kind.clone(),
-                step: self.address(about.unwrap_or(code)),
-                message: shortened(&warning.message),
-                count: warning.count.max(1),
-            }
-        })
-    }
-
     /// The wanted warnings that the run does not have. Leaving out the others makes the repeat of an entry harmless.
     fn new_among(&self, code: StepIndex, sent: &[Warning]) -> Vec<Warning> {
-        let wanted = self.wanted_among(code, sent);
+        let wanted = self.wanted_warnings(code, sent).take(WARNINGS);
         Vec::from_iter(wanted.filter(|warning| !self.facts.warnings.has(warning)))
     }
 
@@ -81,7 +66,7 @@ impl Run {
         let workflow = self.parent_of(code)?;
         let before = self.if_cancelled(code)?;
         let mut noted = SkippedCalls::default();
-        for warning in self.wanted_among(code, sent) {
+        for warning in self.wanted_warnings(code, sent).take(WARNINGS) {
             let next = before.known.len() + noted.added.len();
             let mut known = before.known.iter().chain(&noted.added);
             match known.position(|known| known.is_like(&warning)) {
@@ -98,17 +83,9 @@ impl Run {
             .then(|| self.noted(workflow, &Note::IfCancelled(noted)))
     }
 
-    /// Puts the warnings that functions have left before a decision that cancels them, since that may end the run.
-    pub(in crate::run) fn warn_of_skipped(&self, cx: &mut Context<'_>) {
-        let warning = |fact: &Fact| {
-            let is_cancel = matches!(fact.event, Event::StepCancelled { .. });
-            let (code, _) = fact.step.filter(|_| is_cancel)?;
-            self.warnings_of(code, &self.if_cancelled(code)?.warnings(), None)
-        };
-        let warnings = Vec::from_iter(cx.decision.events.iter().filter_map(warning));
-        if !warnings.is_empty() {
-            cx.decision.events.splice(..0, warnings);
-        }
+    /// The fact that gives the warnings which a function has left for the case that it is cancelled.
+    pub(in crate::run) fn warnings_of_skipped(&self, code: StepIndex) -> Option<Fact> {
+        self.warnings_of(code, &self.if_cancelled(code)?.warnings(), None)
     }
 
     /// Folds `step_taken`, which makes the warnings of a function's earlier attempts out of date.
