@@ -4,9 +4,12 @@ How a call travels:
 
     options, identity    turn a target and its arguments into a `call`, which belongs to a `scope`
     calls                gives it to the attempt, and blocks or awaits until it has ended
-    attempt              decides, with the `record` that it has read and the `outbox` that it fills
+    attempt              has the state of a function, with the `record` that it has read and the `outbox` that it fills
+    dispatch             answers the call from the record, or puts it into the outbox
     entry_sender         sends the entries of all attempts, and `answers` applies what comes back
     bodies               runs a step when the node has recorded its start, inside of `around`
+    running_steps        opens the scope of that body, and reports its result
+    ends, handover       give the call its recorded end, and an idle function those ends in their order
     recorded_outputs     write its end into the record and read it back, with `lenient_outputs` and `recorded_errors`
     traffic              knows the requests to the model proxy, which travel beside the entries
 

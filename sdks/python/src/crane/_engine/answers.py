@@ -2,12 +2,16 @@
 
 from typing import TYPE_CHECKING, Any
 
+from pydantic_core import from_json
+
 from .._errors import Error
 from .._protocol import replay_worker
 from .._protocol.failures import Failure
 from .._serialization.values import encode
+from . import dispatch, ends, running_steps
 from .attempt import Attempt
 from .outbox import Entry
+from .record import Item
 from .warnings import warn
 
 if TYPE_CHECKING:
@@ -83,15 +87,15 @@ def _read(execution: "Execution", answer: dict[str, Any]) -> None:
             gate.observe(items, attempt.record)
             attempt.exchange.is_urgent |= gate.is_owed
         for item in items:
-            attempt.observe(item)
+            _observe(attempt, item)
     for start in answer.get("start", ()):
         if (call := attempt.calls.by_id.get(start["id"])) and call.body.function and call not in attempt.calls.bodies:
-            attempt.start(call, start)
+            running_steps.start(attempt, call, start)
     for id in answer.get("ready", ()):
         call = attempt.calls.by_id.get(id)
         # The node has not seen the result that is in the outbox.
         if call and not any(result.call is call for result in attempt.outbox.results):
-            attempt.resend(call)
+            dispatch.resend(attempt, call)
     if attempt.calls.ended:
         attempt.host.watch(attempt)
     outbox = attempt.outbox
@@ -103,21 +107,48 @@ def _read(execution: "Execution", answer: dict[str, Any]) -> None:
         attempt.traffic.answered(attempt)
 
 
+def _observe(attempt: Attempt, item: Item) -> None:
+    """Applies an item of an answer."""
+    call = attempt.calls.by_id.get(item["id"])
+    if not item.get("same"):
+        attempt.record.update(item)
+    elif call and call.is_ahead and "seq" in item and not (call.watch or attempt.record.inside):
+        # The function has gone on with it, and has left nothing to clear up.
+        del attempt.calls.by_id[call.id]
+        call.seq = item["seq"]
+        attempt.progress.ends += 1
+        attempt.progress.result_bytes += len(call.body.written or b"")
+        return
+    elif call and call.scope.id:
+        attempt.record.add(
+            call,
+            seq=item["seq"],
+            written=call.body.written,
+            changes=call.body.changed and from_json(call.body.changed),
+        )
+    if not call:
+        return
+    if "seq" in item and not (attempt.record.returned and ends.is_taken_back(attempt, call, item)):
+        ends.apply(attempt, call, item)
+    elif "seq" in item or (item.get("again") and not call.form.is_local):
+        dispatch.resend(attempt, call)
+
+
 def _starts_over(execution: "Execution", answer: dict[str, Any], wants_replay: bool) -> bool:
     """Whether the function has an output that does not count, or a replay is wanted and loses nothing."""
     attempt = execution.attempt
-    ends = attempt.progress.ends
+    ended = attempt.progress.ends
     for item in answer.get("record", ()):
         if "seq" in item and (call := attempt.calls.by_id.get(item["id"])):
             if call.is_ahead and "error" in item:
                 return True
-            ends += not call.scope.id
+            ended += not call.scope.id
     # Counting keeps a function whose pure calls differ in each attempt from being replayed for ever.
-    if not wants_replay or ends <= max(attempt.progress.ends, execution.replayed_ends) or attempt.root.is_closed:
+    if not wants_replay or ended <= max(attempt.progress.ends, execution.replayed_ends) or attempt.root.is_closed:
         return False
     if attempt.calls.bodies or attempt.outbox.results or attempt.outbox.values or answer.get("start"):
         return False
-    execution.replayed_ends = ends
+    execution.replayed_ends = ended
     return True
 
 

@@ -21,7 +21,7 @@ from .._serialization.outputs import Unwritable
 from .._serialization.shapes import dotted
 from .._serialization.values import encode, encode_plain
 from .._support.detached import detached
-from . import around, drops, recorded_errors, recorded_inputs
+from . import around, drops, recorded_errors, recorded_inputs, running_steps
 from .attempt import Attempt
 from .call import Call
 from .changes import check_variables
@@ -146,7 +146,7 @@ def _conclude(attempt: Attempt, value: object, error: BaseException | None) -> N
                 attempt.calls.dropped.clear()
             attempt.conclude(end)
     else:
-        attempt.host.sender.carry(attempt, attempt.conclude, end)
+        attempt.host.sender.carry(attempt, Attempt.conclude, end)
 
 
 def _output(attempt: Attempt, value: object) -> bytes:
@@ -241,7 +241,7 @@ async def _await_body(call: Call, scope: Scope) -> None:
     _look_back(call, scope, variables)
     with attempt.host.lock:
         scope.is_working = False
-        is_ahead = attempt.finish(scope, outcome, call.waiter.is_ordered)
+        is_ahead = running_steps.finish(attempt, scope, outcome, call.waiter.is_ordered)
     # Otherwise `start_task` wakes the caller, which cannot run inside this task.
     if is_ahead and has_awaited and call.waiter.future and not call.waiter.future.done():
         call.waiter.future.set_result(None)
@@ -284,7 +284,7 @@ def run(call: Call, scope: Scope, is_with_caller: bool) -> None:
         current.reset(token)
     with scope.attempt.host.lock:
         scope.is_working = False
-        scope.attempt.finish(scope, outcome, is_with_caller)
+        running_steps.finish(scope.attempt, scope, outcome, is_with_caller)
 
 
 def _begin_work(scope: Scope) -> bool:

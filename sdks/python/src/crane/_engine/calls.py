@@ -17,7 +17,7 @@ from .._serialization.frameworks import context_member, renew_interrupt
 from .._serialization.shapes import dotted
 from .._serialization.values import encode_plain
 from .._support import frames
-from . import around, bodies, drops, interrupts, recorded_errors, unawaited
+from . import around, bodies, dispatch, drops, interrupts, recorded_errors, unawaited
 from .call import Call, Hidden
 from .identity import Parameters, digest
 from .non_finite import with_words
@@ -124,7 +124,7 @@ async def wait(call: Call) -> Any:
     idle = host.idle
     is_last = is_ordered and idle.last_task is not None and idle.last_task is asyncio.current_task(loop)
     with host.lock:
-        is_sent = attempt.make(call, is_last)
+        is_sent = dispatch.make(attempt, call, is_last)
     if is_sent:
         idle.watched.pop(attempt, None)
     elif is_ordered:
@@ -164,7 +164,7 @@ def block(call: Call) -> Any:
         check_twins(call)
     if not call.waiter.is_inline or call.form.needs_approval:
         around.resources.rest()
-    attempt.host.sender.carry(attempt, attempt.make, call)
+    attempt.host.sender.carry(attempt, dispatch.make, call)
     if not call.is_settled:
         _block_on(call)
     if is_on_loop:
@@ -180,7 +180,7 @@ def start(call: Call) -> Call:
     if call.hidden:
         check_twins(call)
     with call.scope.attempt.host.lock:
-        call.scope.attempt.make(call)
+        dispatch.make(call.scope.attempt, call)
     return call
 
 
@@ -190,7 +190,7 @@ def first(calls: Sequence[Call]) -> Call:
     around.resources.rest()
     with attempt.host.lock:
         if not any(call.is_settled for call in calls):
-            attempt.release_started()
+            dispatch.release_started(attempt)
         while not (settled := [call for call in calls if call.is_settled]):
             for call in calls:
                 call.waiter.is_watched, call.waiter.race = True, calls
@@ -278,7 +278,7 @@ def _block_on(call: Call) -> None:
     host = attempt.host
     while True:
         with host.lock:
-            attempt.release_started()
+            dispatch.release_started(attempt)
             if attempt.outbox.gate:
                 attempt.push()
             while not call.is_settled and not call.waiter.due_body:

@@ -88,18 +88,18 @@ class EntrySender:
             self.gatherer = None
             self._use_direct()
 
-    def carry(self, attempt: Attempt, action: Callable[[Any], object], argument: object) -> None:
+    def carry(self, attempt: Attempt, action: Callable[[Attempt, Any], object], argument: object) -> None:
         """Calls an action under the lock, which it takes. If the worker is quiet, this thread then sends the entry of
         the attempt, and waits for the answer.
         """
         with self._host.lock:
             direct = self._quiet_direct()
             if not direct:
-                action(argument)
+                action(attempt, argument)
                 return
             gatherer, self.gatherer = self.gatherer, threading.get_ident()
             try:
-                action(argument)
+                action(attempt, argument)
             finally:
                 self.gatherer = gatherer
             self._send_on(direct)

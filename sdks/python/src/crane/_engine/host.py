@@ -275,7 +275,7 @@ class Host:
             self._wake_loop()
 
     def watch(self, attempt: Attempt) -> None:
-        """Has `advance` called when the function is idle."""
+        """Has `handover.advance` called when the function is idle."""
         self.defer(self.idle.watch, attempt)
 
     def resolve(self, future: "asyncio.Future[None]") -> None:

@@ -14,6 +14,7 @@ import sys
 from collections.abc import Callable, Container
 from typing import TYPE_CHECKING, Any, TypeVar
 
+from . import handover
 from .scope import current
 
 if TYPE_CHECKING:
@@ -48,7 +49,7 @@ class IdleWatcher:
         self._nowhere = contextvars.Context()
 
     def watch(self, attempt: "Attempt") -> None:
-        """Calls `advance` of the attempt when it is idle."""
+        """Calls `handover.advance` when the function is idle."""
         self.watched.setdefault(attempt, 0)
         if not self._is_probing:
             self._schedule()
@@ -134,7 +135,7 @@ class IdleWatcher:
         try:
             for attempt in watched:
                 if attempt not in self.watched:
-                    attempt.advance()
+                    handover.advance(attempt)
         finally:
             self._is_probing, self._afterward, self._probed = False, None, ()
             if self.watched:

@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING
 
 from .._protocol.failures import Failure
 from .._protocol.traces import trace
-from . import arrivals, drops, stays, timers
+from . import arrivals, dispatch, drops, running_steps, stays, timers
 from .attempt import Attempt
 from .call import Call
 from .scope import Scope
@@ -44,7 +44,7 @@ def tend(execution: "Execution", now: float) -> bool:
             attempt.push()
         execution.lingering = -1 if outbox.is_empty else outbox.n
         return False
-    attempt.release_started()
+    dispatch.release_started(attempt)
     if not outbox.is_empty:
         attempt.push()
         return False
@@ -193,7 +193,7 @@ def _time_out(attempt: Attempt, now: float) -> None:
                 call.watch.end(scope)
             message = f"{call.form.what} has not ended within its timeout of {call.form.timeout:g}s"
             error = Failure("timeout", message).members(attempt.accepts_cause)
-            attempt.finish(scope, error | trace(attempt.task, "", scope.logged))
+            running_steps.finish(attempt, scope, error | trace(attempt.task, "", scope.logged))
             attempt.host.interrupt(scope)
 
 

@@ -9,6 +9,7 @@ from .._serialization.values import encode
 from .._support import frames
 from .._support.log_text import log_text
 from .._support.redaction import hidden
+from .call import Call
 from .scope import Scope, current
 
 log = logging.getLogger("crane")
@@ -135,3 +136,10 @@ def misused(error: E, scope: Scope | None = None) -> E:
 def is_misuse(error: Exception) -> bool:
     """Whether the error has passed `misused`."""
     return _MISUSE in vars(error)
+
+
+def warn_of_abandoned(call: Call) -> None:
+    """Warns of an at-most-once step that has succeeded in this process, although its caller has given it up."""
+    problem = "has had its effect, but its caller has given it up and does not know that"
+    advice = "wait for its result, and give its approval a timeout in place of a race"
+    warn(call.scope, "abandoned_effect", f"{call.form.what} {problem}; {advice}", call.step)

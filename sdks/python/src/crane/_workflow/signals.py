@@ -4,7 +4,7 @@ import math
 from contextlib import suppress
 from typing import Any
 
-from .._engine import calls
+from .._engine import calls, dispatch
 from .._engine.call import Call
 from .._engine.identity import digest
 from .._engine.recorded_outputs import Unfit
@@ -50,7 +50,7 @@ def waits_again(call: Call) -> bool:
     if call.seq is None or attempt.record.returned.get(call.id) != call.seq or call.waiter.is_cancelled:
         return False
     with attempt.host.lock:
-        attempt.wait_again(call)
+        dispatch.wait_again(attempt, call)
     return True
 
 

@@ -1,0 +1,102 @@
+"""The bookkeeping around the body of a step: from the start that the node has recorded to the result in the outbox.
+
+`bodies` runs the code in between. Callers hold the host's lock.
+"""
+
+import time
+from typing import TYPE_CHECKING, Any
+
+from . import arrivals, drops
+from .call import Call
+from .order import value_id
+from .outbox import Result
+from .scope import Scope
+from .warnings import warn_of_abandoned
+
+if TYPE_CHECKING:
+    from .attempt import Attempt
+
+# A larger output is more likely to be stored in another form, which would start the function over.
+_AHEAD_BYTES = 256 * 1024
+
+
+def start(attempt: "Attempt", call: Call, start: dict[str, Any]) -> None:
+    """Has the body of a step run, whose start the node has recorded."""
+    scope = attempt.calls.bodies[call] = Scope(attempt, call, start)
+    call.step = scope.step
+    call.scope.running += 1
+    outbox, record = attempt.outbox, attempt.record
+    outbox.end = None
+    if outbox.calls or outbox.cancels:
+        outbox.calls.pop(call, None)
+        outbox.cancels.pop(call.id, None)
+    if record.starts:
+        scope.facts = record.starts.pop(call.id, {})
+    if record.inside:
+        record.reopen(call.id)
+    if record.has_notes and value_id(call.id, 1) in record.values:
+        attempt.order_of(scope)
+    if call.form.timeout is not None and not call.form.transaction:
+        scope.deadline = time.monotonic() + call.form.timeout
+    if call.is_settled and call.form.only_waits:
+        drops.stop_waiting(attempt, call)
+    elif call.waiter.is_inline and not call.is_settled:
+        call.waiter.due_body = scope
+        attempt.wake_threads()
+    else:
+        attempt.host.run_body(call, scope)
+
+
+def finish(attempt: "Attempt", scope: Scope, outcome: bytes | dict[str, Any], is_with_caller: bool = False) -> bool:
+    """Reports the end of a body. Returns whether its caller, which runs in this thread, can go on with it."""
+    call = scope.call
+    if scope.is_closed or not call:
+        if call:
+            attempt.keep_late(Result(call, scope.number, outcome))
+        attempt.host.returned(scope)
+        return False
+    scope.outcome = outcome
+    call.body.changed = scope.changes
+    if isinstance(outcome, bytes):
+        call.body.written = outcome
+        if call.is_settled and call.form.is_once:
+            warn_of_abandoned(call)
+        if is_with_caller and len(outcome) < _AHEAD_BYTES and _may_run_ahead(attempt, call):
+            _run_ahead(attempt, call, scope, outcome)
+            return True
+    else:
+        call.body.written = None
+        if call.watch:
+            call.watch.given.note_failure()
+    attempt.close(scope)
+    attempt.push()
+    return False
+
+
+def _may_run_ahead(attempt: "Attempt", call: Call) -> bool:
+    scope, host = call.scope, attempt.host
+    # Inside a step, the status `replay` would have to abandon that step too.
+    if call.form.is_once or scope.id or host.replays or call.is_settled:
+        return False
+    if (attempt.traffic and attempt.traffic.is_exposed) or (scope.order and scope.order.is_replaying):
+        return False
+    # In a replay, it would get this output only when it is idle.
+    calls = attempt.calls
+    # Closing the scope of the body may have to send something for these.
+    if calls.unread or calls.dropped:
+        return False
+    return len(calls.open) == len(calls.bodies) == 1 and not (call.waiter.is_ordered and attempt in host.idle.watched)
+
+
+def _run_ahead(attempt: "Attempt", call: Call, scope: Scope, output: bytes) -> None:
+    """Gives the only open call its output. Its result waits for the next entry."""
+    call.is_ahead = call.is_settled = scope.is_closed = True
+    call.output, around = output, call.scope
+    del attempt.calls.open[call], around.open[call], attempt.calls.bodies[call]
+    around.running -= 1
+    if call.waiter.is_ordered:
+        around.last = call
+    if scope.order:
+        arrivals.close(attempt, scope.order)
+    attempt.outbox.results.append(Result(call, scope.number, output, scope.changes))
+    attempt.outbox.end = attempt.end
