@@ -11,6 +11,7 @@ or "this signal arrives", each with what the program does until it blocks again.
 
 A *trial* makes the same moves in Crane, where nothing ends by itself: bodies wait at gates, and timers are far away.
 It makes a move only when the one before has had all its consequences, so the speed of the machine decides no race.
+The one limit is that a trial has to reach a call's timeout within `node_clock.JUMP_SECONDS`.
 
 To add a construct, name it in `programs.CONSTRUCTS` and write it in the interpreter. An option of steps goes into
 `programs.step`, the workers' `call` and the rule that it changes. What somebody does to a run from outside is an

@@ -8,10 +8,10 @@ from concurrent.futures import ThreadPoolExecutor
 from contextlib import ExitStack, closing
 from pathlib import Path
 
-import crane
 from workflows.oracle.comparison import Comparison
 from workflows.oracle.controls import RULES
 from workflows.oracle.generator import draw
+from workflows.oracle.node_clock import NodeClock
 from workflows.oracle.plain import Plain
 from workflows.oracle.programs import Node, size
 from workflows.oracle.report import finding_text
@@ -71,9 +71,10 @@ def check(language: str, seeds: range, modes: list[str], without: str, shrinks: 
     """Whether all programs of a language agree."""
     with ExitStack() as stack:
         folder = Path(stack.enter_context(tempfile.TemporaryDirectory(prefix="crane-oracle-")))
-        site = stack.enter_context(closing(Site(language, folder, stack.enter_context(crane.testing.server()))))
+        clock = NodeClock(folder / "node", stack)
+        site = stack.enter_context(closing(Site(language, folder, clock.server)))
         plain = stack.enter_context(closing(Plain(language)))
-        comparison = stack.enter_context(closing(Comparison(site, plain, modes, without)))
+        comparison = stack.enter_context(closing(Comparison(site, plain, modes, without, clock)))
         found: dict[int, Finding] = {}
         for done in range(0, len(seeds), _BATCH):
             batch = seeds[done : done + _BATCH]

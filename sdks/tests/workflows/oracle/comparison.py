@@ -4,6 +4,7 @@ import threading
 from collections.abc import Iterable
 from contextlib import nullcontext, suppress
 
+from workflows.oracle.node_clock import NodeClock
 from workflows.oracle.plain import Plain
 from workflows.oracle.programs import Node, is_valid
 from workflows.oracle.stage import MODES, Stage
@@ -16,10 +17,12 @@ from workflows.sites import Site
 class Comparison:
     """The plain interpreter of a site's language, and a worker for each mode. Any thread may use it."""
 
-    def __init__(self, site: Site, plain: Plain, modes: Iterable[str] = MODES, without: str = "") -> None:
+    def __init__(
+        self, site: Site, plain: Plain, modes: Iterable[str] = MODES, without: str = "", clock: NodeClock | None = None
+    ) -> None:
         self._plain = plain
-        self._stages = {mode: Stage(site, mode, without) for mode in modes}
-        self._killing = threading.Lock()
+        self._stages = {mode: Stage(site, mode, without, clock) for mode in modes}
+        self._sharing = threading.Lock()
 
     def compare(self, programs: list[Node], mode: str, care: Care = QUICK) -> list[Finding | None]:
         """The first difference of each program. One that is invalid or has several right outcomes has none."""
@@ -29,7 +32,8 @@ class Comparison:
             if is_valid(self._plain.language, program):
                 with suppress(Undecided):
                     traces[index] = self._plain.trace({**program, "events": events})
-        with self._killing if mode == "killed" else nullcontext():
+        disturbs_others = mode == "killed" or any(trace.expiry for trace in traces.values())
+        with self._sharing if disturbs_others else nullcontext():
             findings = dict(zip(traces, play(self._stages[mode], list(traces.values()), care), strict=True))
         return [findings.get(index) for index in range(len(programs))]
 

@@ -67,6 +67,7 @@ class _Generator:
         self._constructs = {style: self._some_constructs(style) for style in CONSTRUCTS}
         self._names = random.sample(_ODD_NAMES, 2) if self._chance(0.05) else _USUAL_NAMES
         self._interruptible_share = random.choice([0, 0.3, 0.8])
+        self._timeout_share = random.choice([0, 0.5, 0.9])
 
     def program(self) -> Node:
         random, blocks = self._random, self._blocks()
@@ -134,6 +135,7 @@ class _Generator:
             child=self._chance(0.5),
             blocks=blocks,
             interruptible=where.style == "node" and self._chance(self._interruptible_share),
+            timeout=self._random.randint(2, 5) * self._chance(self._timeout_share),
         )
 
     def _call(self, where: _Where) -> Node:

@@ -88,13 +88,18 @@ def signal(name: str, timeout: int = 0) -> Node:
 
 
 def workflow(
-    *body: Node, ticks: int = 1, child: bool = False, blocks: bool = False, interruptible: bool = False
+    *body: Node,
+    ticks: int = 1,
+    child: bool = False,
+    blocks: bool = False,
+    interruptible: bool = False,
+    timeout: int = 0,
 ) -> Node:
     """A call of a workflow. Its function sleeps first, so that it never runs at the same moment as its caller.
 
     Only TypeScript has `interruptible` here.
     """
-    options = {"child": child, "blocks": blocks, "interruptible": interruptible}
+    options = {"child": child, "blocks": blocks, "interruptible": interruptible, "timeout": timeout}
     return {"op": "workflow", "ticks": ticks, **options, "body": body}
 
 

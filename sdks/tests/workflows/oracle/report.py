@@ -11,6 +11,7 @@ _ACTIONS = {
     "finish": "the body of {place} ends",
     "skip": "the time of {place} is over",
     "fire": "the timer of {place} fires",
+    "expire": "the timeout of {place} is over",
     "send": '"{data}" is sent to run {run}',
     "cancel": "the run is cancelled",
     "kill": "the worker is killed",

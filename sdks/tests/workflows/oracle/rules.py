@@ -41,6 +41,8 @@ class Rules:
         elif action.do == "skip":
             call = self.calls[action.place]
             self._end(call, {"value": None if call.op == "sleep" else "nothing"})
+        elif action.do == "expire":
+            self._time_out(self.calls[action.place])
         else:
             self._finish_body(self.calls[action.place])
 
@@ -56,6 +58,8 @@ class Rules:
             if not function.is_closed and root in callers(function):
                 self._skipped_clean_up_warns(function)
                 function.run.is_cancelled = True
+                # Its call may end before those bodies do, and its timeout then never runs out.
+                self.clock.clear(function.place)
         self._stop(root, "a cancelled run")
 
     def kill_worker(self) -> None:
@@ -110,10 +114,31 @@ class Rules:
             self._let_go_on(call)
 
     def _interrupt(self, call: Call) -> None:
-        """An interruptible step ends when it is dropped or its function is stopped. Its body is told, and may go on."""
-        if call.op == "step" and call.stage == "open" and call.node["interruptible"]:
+        """An interruptible step ends when it is dropped or its function is stopped. Its body is told, and may go on.
+
+        The same happens to any step under a call whose timeout runs out.
+        """
+        if call.op == "step" and call.stage == "open" and (call.node["interruptible"] or call.function.is_cut_off):
             call.stage, call.is_interrupted = "ended", True
             self.notes.append(Note("interrupt", call.function.place, call.place))
+
+    def _time_out(self, call: Call) -> None:
+        """At its `timeout`, a call of a workflow fails at once. All under it is stopped, and even a payment is told."""
+        assert call.callee
+        if any(function.is_cut_off for function in self.functions.values()):
+            raise Undecided("the node's clock can jump only once in a trial")
+        under = [one for one in self.functions.values() if not one.is_closed and call.callee in callers(one)]
+        for function in under:
+            self._skipped_clean_up_warns(function)
+            function.is_cut_off = True
+        self._stop(call.callee, "a child that has timed out" if call.node["child"] else "a call that has timed out")
+        for function in under:
+            for step in function.open_calls("step"):
+                self._interrupt(step)
+            self._stopped_function_returns_signals(function)
+            for inner in function.open_calls("workflow"):
+                self._end(inner, {})
+        self._end(call, {"error": "out of time"})
 
     def may_be_told(self, call: Call) -> bool:
         """No other body is ever told to stop."""
@@ -227,15 +252,20 @@ class Rules:
             return True
         if self._stopped_function_returns_signals(function):
             return True
-        if function.open_calls() or self._undo_waits_for_body(function):
+        if function.open_calls() or self._run_waits_for_children(function) or self._undo_waits_for_body(function):
             return False
         function.is_closed = True
-        if function.caller:
+        if function.caller and function.caller.stage == "open":
             self._end(function.caller, function.outcome or {})
         return True
 
+    def _run_waits_for_children(self, function: Function) -> bool:
+        """A child may outlive a call that has timed out, but not the run that has made the call."""
+        children = [one for one in self.functions.values() if one.caller and one.node["child"] and not one.is_closed]
+        return function.place == function.run.place and any(callers(one)[1].run is function.run for one in children)
+
     def _skipped_clean_up_warns(self, function: Function) -> None:
-        """In Python, a call that a cancel skips in `finally` or `except CancelledError` gives a warning."""
+        """In Python, a call that a cancel or a timeout skips in `finally` or `except CancelledError` is warned of."""
         if self._language == "python" and function.is_running:
             made = self._ask({"do": "cancel", "function": function.place})["messages"]
             if any(one.get("cleans_up") and one["node"]["op"] in ("step", "workflow") for one in made):
@@ -340,6 +370,8 @@ class Rules:
             self.notes.append(Note("begin", call.function.place, call.place))
             self.clock.set(node["ticks"], Action("finish", call.place))
         elif call.op == "workflow":
+            if node["timeout"]:
+                self.clock.set(node["timeout"], Action("expire", call.place))
             call.callee = self._enter(call.place, node, Run(call.place) if node["child"] else run, call)
         elif call.op == "start":
             self._started[node["name"]] = self._enter(call.place, node, Run(call.place), None)

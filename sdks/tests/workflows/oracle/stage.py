@@ -9,6 +9,7 @@ from queue import Empty, SimpleQueue
 from typing import Any
 
 from workflows.oracle.controls import Censor
+from workflows.oracle.node_clock import NodeClock
 from workflows.oracle.traces import Note
 from workflows.sites import Site
 
@@ -17,15 +18,16 @@ MODES: tuple[str, ...] = ("undisturbed", "replayed", "killed")
 
 
 class Stage:
-    """Any thread may use it, but none may while `replace_worker` runs."""
+    """Any thread may use it, but none may while `replace_worker` or `let_timeouts_run_out` runs."""
 
-    def __init__(self, site: Site, mode: str, without: str = "") -> None:
-        """`without` names a rule that is switched off."""
+    def __init__(self, site: Site, mode: str, without: str = "", clock: NodeClock | None = None) -> None:
+        """`without` names a rule that is switched off. Only programs in which a timeout runs out need the `clock`."""
         self.mode = mode
         self.flow = f"oracle_{mode}_without_{without}" if without else f"oracle_{mode}"
         self.pulse = Pulse(self)
         self._site = site
         self._without = without
+        self._clock = clock
         self._censor = Censor(site.server.url, without) if without else None
         self._numbers = itertools.count()
         self._notes: dict[int, SimpleQueue[Note]] = {}
@@ -83,6 +85,10 @@ class Stage:
         """Kills the worker, and starts another."""
         self._stop_worker()
         self._start_worker()
+
+    def let_timeouts_run_out(self) -> None:
+        assert self._clock, "this site's node has the clock of the machine"
+        self._clock.jump()
 
     def close(self) -> None:
         self._stop_worker()

@@ -50,6 +50,8 @@ class Function:
     stopped: str = ""
     """What it is, if it was stopped from outside."""
     stopped_waits: list[Wait] = field(default_factory=list[Wait])
+    is_cut_off: bool = False
+    """Whether the timeout of its call, or of one above it, has run out."""
     has_ended_by_timer: bool = False
     """Whether its code has ended at once when a timer of the language fired."""
     has_reported: bool = False

@@ -87,6 +87,19 @@ def test_timeout_leaves_started_run_alone(plain: Plain):
     assert ends(trace) == {ROOT: (2, "completed", ()), "1": (31, "completed", ())}
 
 
+def test_timeout_of_call_tells_payment_and_only_undo_of_child_keeps_run_open(plain: Plain):
+    def traced(child: bool) -> Trace:
+        slow = workflow(step(9, pays=True, undo=True), step(), child=child, timeout=2)
+        return plain.trace(program(attempt(slow), step()))
+
+    inner, child = traced(child=False), traced(child=True)
+    assert begun(inner) == begun(child) == [(1, "3"), (2, "5")]
+    assert [note.place for note in inner.moves[2].notes if note.kind == "interrupt"] == ["3"]
+    assert inner.end.outcome == {"value": [["out of time", []], "5"]}
+    assert ends(inner) == {ROOT: (3, "completed", ())}
+    assert ends(child) == {"2": (10, "cancelled", ("3",)), ROOT: (10, "completed", ())}
+
+
 def test_retry_runs_clean_up_after_each_timeout(plain: Plain):
     tried = always(limit(timeout_of(plain.language), 2, step(9)), step(1))
     trace = plain.trace(program(retry(2, tried)))
@@ -187,7 +200,8 @@ def test_seed_gives_same_program_and_trace_in_another_process(plain: Plain):
 def test_generated_programs_reach_every_construct_call_and_action(plain: Plain):
     styles = ["asyncio", "blocking"] if plain.language == "python" else ["node"]
     left = {*CALLS, *(op for style in styles for op in CONSTRUCTS[style])}
-    left |= {"skip", "finish", "fire", "send", "cancel", "kill", "a dropped child", "a dropped inner workflow"}
+    left |= {"skip", "finish", "fire", "expire", "send", "cancel", "kill"}
+    left |= {"a dropped child", "a dropped inner workflow", "a child that has timed out"}
     for seed in range(400):
         trace = plain.trace(drawn := draw(seed, plain))
         assert is_valid(plain.language, drawn)

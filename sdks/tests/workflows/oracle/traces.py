@@ -16,8 +16,8 @@ Outcome = dict[str, Any]
 class Action(NamedTuple):
     """What the world does in a move.
 
-    `do` is `start`, `finish` (a body), `skip` (a timer of Crane), `fire` (a timer of the language), `send` (a signal),
-    `cancel` (the run) or `kill` (the worker).
+    `do` is `start`, `finish` (a body), `skip` (a timer of Crane), `fire` (a timer of the language), `expire` (the
+    `timeout` of a call of a workflow), `send` (a signal), `cancel` (the run) or `kill` (the worker).
     """
 
     do: str
@@ -106,6 +106,11 @@ class Trace:
     moves: tuple[Move, ...]
     timers: tuple[str, ...]
     """The places of Crane's timers: first those that end, in that order, and then the others."""
+
+    @property
+    def expiry(self) -> str:
+        """The place of the call whose `timeout` runs out, if there is one."""
+        return next((move.action.place for move in self.moves if move.action.do == "expire"), "")
 
     @property
     def end(self) -> End:

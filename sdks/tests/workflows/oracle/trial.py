@@ -5,19 +5,25 @@ node shows the same open waits and ended runs. What does not happen is given up 
 """
 
 import json
+from collections import defaultdict
 from concurrent.futures import ThreadPoolExecutor
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from datetime import datetime
 from queue import Empty
 from typing import Any
 from urllib.parse import quote
 
+from workflows.oracle.node_clock import JUMP_SECONDS
 from workflows.oracle.referee import Difference, Referee, Seen, warnings_of
 from workflows.oracle.stage import Stage
 from workflows.oracle.traces import ROOT, Action, Trace, Wait
 
 _SIDE_BY_SIDE = 250
 _PAUSE_SECONDS = 0.3
+_SHARED = ("kill", "expire")
+"""The actions that reach all trials of a stage."""
+_PATIENCE_AFTER_JUMP = 12
+"""When its clock has jumped, a node gives its workers three seconds to list their bodies before it begins an undo."""
 
 
 @dataclass(frozen=True)
@@ -45,12 +51,27 @@ class Finding:
 
 
 def play(stage: Stage, traces: list[Trace], care: Care) -> list[Finding | None]:
-    """Runs trials side by side. Each waits at its kill for the others, so that one new worker serves them all."""
-    trials = waiting = [_Trial(stage, trace, care) for trace in traces]
-    with ThreadPoolExecutor(_SIDE_BY_SIDE) as threads:
-        while waiting := [one for one, waits in zip(waiting, threads.map(_Trial.play, waiting), strict=True) if waits]:
-            stage.replace_worker()
+    """Runs trials side by side. Those with a timeout that runs out form groups, by what else they have to share."""
+    patient = replace(care, patience=care.patience + _PATIENCE_AFTER_JUMP)
+    trials = [_Trial(stage, trace, patient if trace.expiry else care) for trace in traces]
+    groups: defaultdict[str, list[_Trial]] = defaultdict(list)
+    for trial, trace in zip(trials, traces, strict=True):
+        first = next((move.action.do for move in trace.moves if move.action.do in _SHARED), "")
+        groups[trace.expiry and first].append(trial)
+    for group in groups.values():
+        _play_together(stage, group)
     return [trial.finding for trial in trials]
+
+
+def _play_together(stage: Stage, trials: "list[_Trial]") -> None:
+    """Each trial waits at a shared action for the others, so that one new worker or one jump serves them all."""
+    with ThreadPoolExecutor(_SIDE_BY_SIDE) as threads:
+        while any(needs := list(threads.map(_Trial.play, trials))):
+            trials = [trial for trial, need in zip(trials, needs, strict=True) if need]
+            if "kill" in needs:
+                stage.replace_worker()
+            else:
+                stage.let_timeouts_run_out()
 
 
 class _Trial:
@@ -66,14 +87,14 @@ class _Trial:
         self._seen: dict[str, Seen] = {}
         self._read: dict[str, int] = {}
 
-    def play(self) -> bool:
-        """Makes moves until the worker has to be killed, and returns whether it has stopped for that."""
+    def play(self) -> str:
+        """Makes moves until it needs a shared action, and returns that. The empty text means that the trial is over."""
         moves, first = self._trace.moves, self._next
         try:
             for self._next in range(first, len(moves)):
                 move = moves[self._next]
-                if move.action.do == "kill" and self._next > first:
-                    return True
+                if move.action.do in _SHARED and self._next > first:
+                    return move.action.do
                 self._referee.begin(move)
                 self._act(move.action)
                 self._follow()
@@ -82,7 +103,7 @@ class _Trial:
             for run in self._ids.values():
                 self._stage.request("DELETE", f"/runs/{run}")
         self._stage.dismiss(self._number)
-        return False
+        return ""
 
     def _act(self, action: Action) -> None:
         path = f"/runs/{self._ids.get(action.run)}"
@@ -90,8 +111,9 @@ class _Trial:
             case "start":
                 program = self._trace.program
                 # The node can skip only the earliest timer of a run, so their lengths follow the order of the trace.
-                hours = {place: rank for rank, place in enumerate(self._trace.timers, 1)}
-                input = {"trial": self._number, "place": ROOT, "code": json.dumps([program, hours])}
+                seconds = {place: rank * 3600 for rank, place in enumerate(self._trace.timers, 1)}
+                seconds |= {self._trace.expiry: JUMP_SECONDS} if self._trace.expiry else {}
+                input = {"trial": self._number, "place": ROOT, "code": json.dumps([program, seconds])}
                 flow = self._stage.flow + "_blocking" * program["blocks"]
                 self._ids[ROOT] = self._request("POST", "/runs?view=summary", {"workflow": flow, "input": input})[
                     "run_id"
@@ -105,7 +127,7 @@ class _Trial:
             case "finish" | "fire":
                 self._stage.tell(self._number, action.do, action.place)
             case _:
-                assert action.do == "kill", action
+                assert action.do in _SHARED, action
 
     def _request(self, method: str, path: str, body: object = None) -> Any:
         status, answer = self._stage.request(method, path, body)

@@ -89,6 +89,8 @@ def describe(error: BaseException) -> str:
         return own[1]
     if isinstance(error, asyncio.CancelledError):
         return "cancelled"
+    if getattr(error, "kind", "") == "timeout":
+        return "out of time"
     name = type(error).__name__
     return {"TimeoutError": "timeout", "OutcomeUnknown": "unknown outcome"}.get(name, f"{name}: {error}")
 

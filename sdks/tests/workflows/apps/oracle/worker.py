@@ -23,7 +23,7 @@ from workflows.apps.world import settings, worker  # noqa: E402
 
 FLOW, LEASE = settings["flow"], settings["lease"]
 # Longer than any timer of a trace, so that it is never the one that is skipped.
-UNKNOWN_HOURS = 5000
+UNKNOWN_SECONDS = 5000 * 3600
 
 link = socket.create_connection(("127.0.0.1", settings["port"]))
 link.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
@@ -84,12 +84,12 @@ pay: Any = crane.step(name="pay", idempotent=False)(work)
 class CraneWorld:
     """Makes the calls of one attempt of a function."""
 
-    def __init__(self, ctx: Any, trial: int, place: str, node: Node, hours: dict[str, int]) -> None:
+    def __init__(self, ctx: Any, trial: int, place: str, node: Node, seconds: dict[str, int]) -> None:
         self._ctx = ctx
         self._trial = trial
         self._function = place
         self._blocks: bool = node["blocks"]
-        self._hours = hours
+        self._seconds = seconds
         self._runs: dict[str, Any] = {}
         if node["op"] != "workflow" or node["child"]:
             self.note("enter", place, ctx.run_id)
@@ -130,11 +130,11 @@ class CraneWorld:
         return returned if self._blocks else await returned
 
     def _input(self, node: Node, scope: Scope) -> dict[str, Any]:
-        return {"trial": self._trial, "place": scope.place(node), "code": json.dumps([node, self._hours])}
+        return {"trial": self._trial, "place": scope.place(node), "code": json.dumps([node, self._seconds])}
 
     def _request(self, node: Node, scope: Scope) -> tuple[Any, list[Any], dict[str, Any]]:
         place = scope.place(node)
-        duration = f"{self._hours.get(place, UNKNOWN_HOURS)}h"
+        duration = f"{self._seconds.get(place, UNKNOWN_SECONDS)}s"
         match node["op"]:
             case "step":
                 options: dict[str, Any] = {"interruptible": True, "undo": undo, "clean_up": undo}
@@ -146,14 +146,15 @@ class CraneWorld:
                 limit = {"timeout": duration, "default": "nothing"} if node["timeout"] else {}
                 return self._ctx.signal, [node["name"], str], limit
             case _:
-                called = (blocking_flow if node["blocks"] else flow).options(child=node["child"])
+                limit = {"timeout": duration} if node["timeout"] else {}
+                called = (blocking_flow if node["blocks"] else flow).options(child=node["child"], **limit)
                 return called, [], self._input(node, scope)
 
 
 async def function(ctx: crane.Flow, trial: int, place: str, code: str) -> Any:
-    """`code` is the JSON of the function's node, and of the hours that each timer takes."""
-    node, hours = json.loads(code)
-    outcome = await run_function(CraneWorld(ctx, trial, place, node, hours), place, node)
+    """`code` is the JSON of the function's node, and of the seconds that each timer takes."""
+    node, seconds = json.loads(code)
+    outcome = await run_function(CraneWorld(ctx, trial, place, node, seconds), place, node)
     if "error" in outcome:
         raise crane.Permanent(f"[[{outcome['error']}]]")
     return outcome["value"]

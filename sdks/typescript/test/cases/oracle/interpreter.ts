@@ -72,7 +72,8 @@ export async function runFunction(world: World, place: string, node: Node): Prom
 /** A text that is the same with and without Crane. */
 function describe(error: unknown): string {
   if (error instanceof AggregateError) return error.errors.map(describe).sort().join(' and ')
-  const { name, message } = error as Error
+  const { name, message, kind } = error as Error & { kind?: string }
+  if (kind === 'timeout') return 'out of time'
   return /\[\[(.*?)\]\]/.exec(message)?.[1] ?? ERRORS[name] ?? `${name}: ${message}`
 }
 

@@ -11,7 +11,7 @@ import { type Node, runFunction, type World } from './interpreter.js'
 import { capture, FAR_MS, hurry, type Timer } from './timers.js'
 
 // Longer than any timer of a trace, so that it is never the one that is skipped.
-const UNKNOWN_HOURS = 5000
+const UNKNOWN_SECONDS = 5000 * 3600
 
 /** Where a step or a note belongs. */
 const origin = z.object({ trial: z.int(), function: z.string(), place: z.string() })
@@ -24,7 +24,7 @@ class Trial {
   isDismissed = false
 }
 
-/** `code` is the JSON of the function's node, and of the hours that each timer takes. */
+/** `code` is the JSON of the function's node, and of the seconds that each timer takes. */
 const input = z.object({ trial: z.int(), place: z.string(), code: z.string() })
 type Input = z.infer<typeof input>
 
@@ -75,10 +75,10 @@ const mail = step('mail', work)
 const pay = step('pay', work, { idempotent: false })
 
 /** Makes the calls of one attempt of a function. */
-function worldOf({ trial, place: own }: Input, hours: Record<string, number>): World {
+function worldOf({ trial, place: own }: Input, seconds: Record<string, number>): World {
   const ctx = current()
   const runs = new Map<string, Handle<unknown>>()
-  const inputOf = (node: Node, place: string) => ({ trial, place, code: JSON.stringify([node, hours]) })
+  const inputOf = (node: Node, place: string) => ({ trial, place, code: JSON.stringify([node, seconds]) })
   return {
     note: (kind, place, content) => report({ trial, function: own, place }, kind, content),
     race: (calls) => ctx.race(calls),
@@ -92,7 +92,7 @@ function worldOf({ trial, place: own }: Input, hours: Record<string, number>): W
     },
 
     call(node, place, signal) {
-      const duration = (hours[place] ?? UNKNOWN_HOURS) * 3_600_000
+      const duration = (seconds[place] ?? UNKNOWN_SECONDS) * 1000
       const cancelling = { signal, ...(node.interruptible && { interruptible: true }) }
       switch (node.op) {
         case 'step': {
@@ -111,8 +111,10 @@ function worldOf({ trial, place: own }: Input, hours: Record<string, number>): W
           return flow.start(inputOf(node, place)).then((run) => void runs.set(node.name, run))
         case 'result':
           return runs.get(node.name)!.result({ signal })
-        default:
-          return flow.options({ ...cancelling, child: node.child })(inputOf(node, place))
+        default: {
+          const limit = node.timeout > 0 && { timeout: duration }
+          return flow.options({ ...cancelling, ...limit, child: node.child })(inputOf(node, place))
+        }
       }
     },
   }
@@ -122,8 +124,8 @@ const flow: Workflow<Input, unknown> = worker.workflow(settings.flow, {
   input,
   lease,
   async run(given) {
-    const [node, hours]: [Node, Record<string, number>] = JSON.parse(given.code)
-    const world = worldOf(given, hours)
+    const [node, seconds]: [Node, Record<string, number>] = JSON.parse(given.code)
+    const world = worldOf(given, seconds)
     if (node.op !== 'workflow' || node.child) world.note('enter', given.place, current().runId)
     const outcome = await runFunction(world, given.place, node)
     if ('error' in outcome) throw new Permanent(`[[${outcome.error}]]`)
