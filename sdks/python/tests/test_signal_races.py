@@ -3,14 +3,16 @@
 import asyncio
 import threading
 from collections.abc import Callable, Sequence
-from typing import Any
+from typing import Annotated, Any
 
 import pytest
 from kit import eventually
+from pydantic import AfterValidator
 from replays import Way, pause
 
 import crane
 from crane._engine import signal_gate
+from crane._engine.scope import hosts
 
 pytestmark = pytest.mark.interpreter
 
@@ -130,6 +132,33 @@ def test_a_cancelled_run_lists_the_signal_that_it_has_not_read(way: Way, reads: 
     assert (run.status, run.model_dump().get("unused_signals") or {}) == ("cancelled", unused)
 
 
+def test_a_signal_that_is_read_without_a_further_call_is_consumed(way: Way):
+    def program(ctx: crane.sync.Flow):
+        go: Any = ctx.first([ctx.start(ctx.signal, "go")])
+        timer: Any = ctx.start(ctx.sleep, "1h")
+        pause()
+        eventually(have_told_all)
+        go.result()
+        has_read.set()
+        timer.result()
+
+    has_read = threading.Event()
+    (handle := way.start(program)).signal("go")
+    has_read.wait()
+    eventually(have_told_all)
+    handle.cancel()
+    assert not way.server.client().wait(handle).model_dump().get("unused_signals")
+
+
+def have_told_all() -> bool:
+    """Whether the node has answered all that the functions of this process have to say."""
+    for host in list(hosts):
+        with host.lock:
+            if any(one.attempt.exchange.entry or not one.attempt.outbox.is_empty for one in host.executions.values()):
+                return False
+    return True
+
+
 @pytest.mark.parametrize("by_handle", [False, True])
 def test_an_attempt_that_reads_a_returned_signal_consumes_it(way: Way, by_handle: bool):
     def program(ctx: crane.sync.Flow):
@@ -145,6 +174,22 @@ def test_an_attempt_that_reads_a_returned_signal_consumes_it(way: Way, by_handle
     assert outcome(way, program, "aa") == (["a0", "a1", None], {})
 
 
+def test_a_wait_that_is_made_anew_passes_over_an_unfit_signal(way: Way):
+    def check(data: str) -> str:
+        assert data != "a1"
+        return data
+
+    def program(ctx: crane.sync.Flow):
+        prepare()
+        checked: Any = Annotated[str, AfterValidator(check)]
+        handle: Any = ctx.first([ctx.start(ctx.signal, "a", checked)])
+        if ctx.attempt == 1:
+            raise crane.Transient("again", retry_after=0.01)
+        return [ctx.signal("a", str), handle.result()]
+
+    assert outcome(way, program, "aaa") == (["a0", "a2"], {})
+
+
 def test_the_next_attempt_of_a_step_reads_the_signal_that_the_last_has_left(way: Way):
     @crane.step(retry={"initial": 0.01})
     def listen() -> str:
@@ -158,6 +203,33 @@ def test_the_next_attempt_of_a_step_reads_the_signal_that_the_last_has_left(way:
         return [listen(), ctx.signal("a", str)]
 
     assert outcome(way, program, "aa") == (["a0", "a1"], {})
+
+
+def test_a_worker_that_stops_lets_an_at_most_once_step_get_its_signal(way: Way):
+    leaving, got = crane.Worker(way.server.url, grace=20), list[str]()
+    has_begun, is_withheld = threading.Event(), threading.Event()
+
+    @crane.step(idempotent=False)
+    def pay() -> None:
+        has_begun.set()
+        is_withheld.wait()
+        got.append(crane.sync.current().signal("code", str))
+
+    @leaving.workflow
+    def order(ctx: crane.sync.Flow) -> None:
+        payment = ctx.start(pay)
+        eventually(lambda: any(host.is_draining for host in list(hosts)))
+        ctx.start(pause)
+        is_withheld.set()
+        payment.result()
+
+    async def main() -> None:
+        async with leaving.running():
+            await (await order.start_async()).signal("code", "1234")
+            await asyncio.to_thread(has_begun.wait)
+
+    asyncio.run(main())
+    assert got == ["1234"]
 
 
 def test_a_thread_that_never_blocks_gets_its_signal(way: Way, monkeypatch: pytest.MonkeyPatch):

@@ -219,8 +219,10 @@ def cancel(call: Call) -> None:
 
 def consume(call: Call) -> None:
     """Notes that the function has read a signal, which so does not go back."""
-    with call.scope.attempt.host.lock:
-        call.scope.attempt.calls.unread.pop(call, None)
+    attempt = call.scope.attempt
+    with attempt.host.lock:
+        if gate := attempt.outbox.gate:
+            gate.note_read(call)
 
 
 def result(call: Call) -> Any:

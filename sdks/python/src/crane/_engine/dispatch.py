@@ -86,7 +86,7 @@ def make(attempt: "Attempt", call: Call, is_last: bool = False) -> bool:
 
 def wait_again(attempt: "Attempt", call: Call) -> None:
     """Makes a new wait under the id of one whose signal has gone back, since the function reads it after all."""
-    call.seq = call.output = None
+    call.seq = call.output = call.body.read_back = None
     call.is_settled, call.is_sent = False, True
     attempt.calls.by_id[call.id] = call
     attempt.calls.open[call] = call.scope.open[call] = None

@@ -44,6 +44,12 @@ class SignalGate:
         if call.waiter.is_ordered:
             self.is_idle = False
 
+    def note_read(self, call: Call) -> None:
+        """Notes that the function has read the signal of this wait, which an entry may have listed as unread."""
+        if call in self._calls.unread:
+            del self._calls.unread[call]
+            self.is_owed = True
+
     def observe(self, items: Sequence[Item], record: Record) -> None:
         """Looks at the items of an answer before any of them is applied."""
         for item in items:
@@ -66,7 +72,10 @@ class SignalGate:
     def is_blocked(self) -> bool:
         """Whether the code around each wait can do nothing until another call ends."""
         calls, exchange = self._calls, self._exchange
-        if calls.ended or calls.fresh or calls.dropped or exchange.is_reading or exchange.has_withheld:
+        if calls.ended or calls.fresh or calls.dropped or exchange.is_reading:
+            return False
+        # A worker that stops keeps the function only for an at-most-once step, which may need a signal to end.
+        if exchange.has_withheld and not any(call.form.is_once for call in calls.bodies):
             return False
         callers = {(call.scope, call.waiter.is_ordered, call.waiter.future is None) for call in self.waits}
         return all(self._has_blocked(*caller) for caller in callers)
