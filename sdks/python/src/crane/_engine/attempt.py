@@ -153,17 +153,18 @@ class Attempt:
         self.host.interrupt(scope)
         self.close(scope)
 
-    def conclude(self, end: bytes) -> None:
-        """Ends the workflow with an encoded output or error, once its running bodies have ended."""
+    def conclude(self, outcome: bytes | dict[str, Any]) -> None:
+        """Ends the workflow with an error or the encoded `end` of a success, once its running bodies have ended."""
         if not self.root.is_closed:
-            self.end = self.root.outcome = end
+            self.root.outcome = outcome
+            self.end = outcome if isinstance(outcome, bytes) else encode({"error": outcome})
             self.close(self.root)
             self.push()
 
     def fail(self, error: Exception) -> None:
         """Ends the workflow with an error that its function cannot catch."""
         if not self.root.is_closed:
-            self.conclude(b'{"error":%b}' % encode(self.host.failure(self, error)))
+            self.conclude(self.host.failure(self, error))
 
     def refuse(self, call: Call, kind: str, message: str) -> None:
         """Fails a call that the node will not record."""

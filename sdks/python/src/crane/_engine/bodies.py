@@ -19,7 +19,7 @@ from .._protocol.traces import trace
 from .._serialization import frameworks, numbers
 from .._serialization.outputs import Unwritable
 from .._serialization.shapes import dotted
-from .._serialization.values import encode, encode_plain
+from .._serialization.values import encode_plain
 from .._support.detached import detached
 from . import around, drops, recorded_errors, recorded_inputs, running_steps
 from .attempt import Attempt
@@ -138,7 +138,7 @@ def _conclude(attempt: Attempt, value: object, error: BaseException | None) -> N
         except Exception as unwritable:
             error = TypeError(f'cannot record the output of workflow "{definition.name}": {unwritable}')
     if error is not None:
-        end = b'{"error":%b}' % encode(function_failure(attempt, error))
+        end = function_failure(attempt, error)
     if attempt.definition.is_async:
         with attempt.host.lock:
             # A function that is cancelled from outside is tried again, and then awaits its calls anew.

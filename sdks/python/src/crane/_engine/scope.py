@@ -113,9 +113,7 @@ class Scope:
     @property
     def has_failed(self) -> bool:
         """Whether it has ended with an error."""
-        if isinstance(self.outcome, bytes):
-            return not self.call and self.outcome.startswith(b'{"error"')
-        return self.outcome is not None
+        return isinstance(self.outcome, dict)
 
     @property
     def reference(self) -> str:
