@@ -9,6 +9,7 @@ import pytest
 from replays import Way, effect
 
 import crane
+from crane._patches import task_order
 
 pytestmark = pytest.mark.interpreter
 
@@ -54,6 +55,26 @@ def test_the_sets_of_wait_iterate_in_the_order_of_their_tasks(way: Way):
         return [task.result() for task in done]
 
     assert way.run(program).result == MANY
+
+
+def test_emptying_such_a_set_looks_at_each_rank_once():
+    class Task:
+        def __init__(self, rank: int) -> None:
+            self.rank = rank
+
+        @property
+        def _crane_rank(self) -> int:
+            looks.append(self)
+            return self.rank
+
+    looks, tasks = list[Task](), [Task(rank) for rank in MANY]
+    ranked = task_order.RankedSet(tasks[:-1])
+    assert ranked.pop() is tasks[0]
+    ranked.remove(tasks[1])
+    ranked.add(tasks[-1])
+    assert [ranked.pop() for _ in tasks[2:]] == tasks[2:] and len(looks) == len(tasks)
+    with pytest.raises(KeyError):
+        ranked.pop()
 
 
 def test_outside_of_workflows_they_are_plain_sets(way: Way):

@@ -37,16 +37,23 @@ def _keeping_order(method: Callable[..., Any]) -> Callable[..., Any]:
 class RankedSet(set[Any]):
     """A set of tasks that iterates in the order in which they were made."""
 
-    __slots__ = ()
+    __slots__ = ("_to_pop",)
+
+    def __init__(self, members: Iterable[Any] = ()) -> None:
+        super().__init__(members)
+        self._to_pop: list[Any] = []
 
     def __iter__(self) -> Iterator[Any]:
         return iter(sorted(super().__iter__(), key=_rank_of))
 
     def pop(self) -> Any:
-        if not self:
-            return super().pop()
-        self.remove(first := min(super().__iter__(), key=_rank_of))
-        return first
+        """Removes the oldest task. One sorting serves many calls, so a task that is added meanwhile comes last."""
+        while self:
+            self._to_pop = self._to_pop or list(self)[::-1]
+            if (oldest := self._to_pop.pop()) in self:
+                self.remove(oldest)
+                return oldest
+        return super().pop()
 
     copy = _keeping_order(set[Any].copy)
     union = _keeping_order(set[Any].union)
