@@ -126,11 +126,12 @@ class Session:
             self._ledger.forget(task)
 
     def keep_naming(self, task: str) -> Callable[[], None]:
-        """Has requests name a stopped task until the returned function is called."""
+        """Has requests name a stopped task until the returned function is called, which tells the node at once."""
 
         def let_go() -> None:
             with self._lock:
                 self._ledger.late.discard(task)
+            self.report()
 
         with self._lock:
             self._ledger.late.add(task)
