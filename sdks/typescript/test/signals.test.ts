@@ -4,7 +4,7 @@ import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
 import { type Flow, step, Transient } from 'crane-runtime'
 import { z } from 'zod'
-import { prepare } from './flows.js'
+import { caught, prepare } from './flows.js'
 import { open, pass, passage, unlock } from './gates.js'
 
 const text = z.string()
@@ -92,6 +92,25 @@ for (const { replay, start } of modes) {
       })
 
       if (replay) return
+
+      for (const isChecked of [false, true]) {
+        it(`are ${isChecked ? 'consumed after' : 'left over during'} their check when the run is cancelled`, async () => {
+          const own = `${runs++}`
+          const check = () => (open(`${own} checking`), passage(`${own} checked`).then(() => true))
+          const run = await start(async (ctx) => {
+            const wait = ctx.signal('slow', text.refine(check), { background: true })
+            await pass(`${own} checking`)
+            if (isChecked) await Promise.all([wait, unlock(`${own} checked`)])
+            await unlock(`${own} told`)
+            await ctx.sleep('1h')
+          })
+          await run.signal('slow', 'data')
+          await passage(`${own} told`)
+          await run.cancel()
+          await caught(run.result())
+          assert.deepEqual({ ...(await run.get()).unused_signals }, isChecked ? {} : { slow: 1 })
+        })
+      }
 
       it('go back if the node has completed a wait that is dropped before its turn', async () => {
         const got = await given(['late'], async (ctx) => {

@@ -308,6 +308,7 @@ export class Execution implements EntrySource, Evictable {
     if (this.rehearsal && !this.#after) entry.rehearsal = declared(this.task.tool)
     const { signals, hasDrops } = this.attempt
     entry.isBlocked = signals.needBlocked && this.#isBlocked()
+    if (signals.checking.size) entry.unread = [...signals.checking].map(({ id }) => id)
     signals.told(entry.isBlocked)
     this.host.entrySender.send(entry.encode(JSON.stringify(this.task.task), ++this.#n, this.#after, hasDrops), this)
   }

@@ -75,6 +75,8 @@ export class Entry {
   isTentative = false
   /** Whether the function can do nothing until another call ends. */
   isBlocked = false
+  /** The waits whose signals a schema is still checking. They go back if the function is stopped. */
+  unread: string[] | undefined
   suspends = false
   #bytes = 0
 
@@ -111,6 +113,7 @@ export class Entry {
     if (this.rehearsal) json += `,"rehearsal":${this.rehearsal}`
     if (this.isTentative) json += ',"tentative":true'
     if (this.isBlocked) json += ',"blocked":true'
+    if (this.unread) json += `,"unread":${JSON.stringify(this.unread)}`
     if (this.suspends) json += ',"suspend":true'
     if (lists.end) json += `,"end":${lists.end}`
     return `${json}}`

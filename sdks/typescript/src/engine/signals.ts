@@ -16,14 +16,15 @@ export class Signals {
   readonly checking = new Set<Call>()
   /** How many waits for signals are open. */
   open = 0
-  #hasReceived = false
+  /** Whether a signal has come or was read since the node last heard that the function is blocked. */
+  #hasNews = false
   #isTold = false
   /** For each wait whose signal has gone back, the `seq` of that end. */
   #returned: Map<string, unknown> | undefined
 
   /** Whether the node needs to know when the function blocks. */
   get needBlocked(): boolean {
-    return this.open > 0 || this.#hasReceived
+    return this.open > 0 || this.#hasNews
   }
 
   /** Whether an entry is due as soon as the function blocks, even an empty one. */
@@ -34,12 +35,12 @@ export class Signals {
   /** Notes whether the latest entry has told the node that the function is blocked. */
   told(isBlocked: boolean): void {
     this.#isTold = isBlocked
-    if (isBlocked) this.#hasReceived = false
+    if (isBlocked) this.#hasNews = false
   }
 
   /** The node has not taken the latest entry, or not all of it. */
   untold(): void {
-    this.#hasReceived ||= this.#isTold
+    this.#hasNews ||= this.#isTold
     this.#isTold = false
   }
 
@@ -49,13 +50,22 @@ export class Signals {
       const id = returnedSignal(item)
       if (id) (this.#returned ??= new Map()).set(id, item.value)
     } else if (item.target?.startsWith(SIGNAL)) {
-      this.#hasReceived = true
-      this.#isTold = false
+      this.#noteNews()
     }
+  }
+
+  /** The check of a signal has ended. An entry may have listed its wait as unread, so another one has to follow. */
+  endCheck(call: Call): void {
+    if (this.checking.delete(call)) this.#noteNews()
   }
 
   /** Whether the signal that has ended this wait has gone back, and so must not be read. */
   hasReturned({ id, end }: Call): boolean {
     return !!end && this.#returned?.get(id) === end.seq
+  }
+
+  #noteNews(): void {
+    this.#hasNews = true
+    this.#isTold = false
   }
 }

@@ -147,12 +147,13 @@ export function untilFit(scope: Scope, build: () => Request): Promise<unknown> {
 
 /** Ends as the check of a signal does, unless the wait is withdrawn meanwhile, which gives the signal back. */
 function whenChecked(call: Call, check: Promise<unknown>, onUnfit: (error: Error) => unknown): Promise<unknown> {
-  const { record, signals } = call.scope.attempt
+  const { record, signals, wake } = call.scope.attempt
   if (record.beganWithDrops) signals.checking.add(call)
   const unlessUnread =
     <T>(next: (end: T) => unknown) =>
     (end: T) => {
-      signals.checking.delete(call)
+      signals.endCheck(call)
+      wake()
       if (!call.unread) return next(end)
       // The open calls of a scope that has ended are never settled.
       if (!call.isCancelled) return new Promise(() => {})
