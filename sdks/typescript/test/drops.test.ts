@@ -236,6 +236,19 @@ it('takes only a boolean as interruptible', async () => {
   assert.match(await run(async (ctx) => (await caught(ctx.call('crawl', { id: 'no' }, wrong))).message), refusal)
 })
 
+it('forgets the earlier rounds of a race that takes the previous one', async () => {
+  const reads = await run(async (ctx) => {
+    let count = 0
+    const entrants = Object.defineProperty<unknown[]>([], 0, { get: () => count++ })
+    let latest = ctx.race(entrants)
+    await (latest = ctx.race([latest]))
+    const before = count
+    await ctx.race([latest])
+    return count - before
+  })
+  assert.equal(reads, 0)
+})
+
 it('says what ctx.race and ctx.shield take', async () => {
   const [raced, shielded, plain] = await run(async (ctx) => [
     (await caught(ctx.race(Promise.resolve() as never))).message,

@@ -83,6 +83,8 @@ function dropAll(promises: readonly unknown[], reason: Error, isNested = false):
   for (const promise of promises) {
     const inner = parts.get(promise as object)
     if (inner) {
+      // A race that takes the previous one in each round would otherwise go through all earlier rounds.
+      parts.delete(promise as object)
       losses.set(promise as object, reason)
       dropAll(inner, reason, true)
     }
