@@ -18,8 +18,9 @@ pub(crate) use token_file::TokenFile;
 
 /// The timeout for establishing a connection, including name resolution and TLS.
 const CONNECT: Duration = Duration::from_secs(10);
-/// The name that the client sends with each request.
-const AGENT: &str = concat!("crane/", env!("CARGO_PKG_VERSION"));
+/// The name that the client sends with each request. Earlier releases sent `crane/`, by which a node knows that they
+/// cannot fold repeated clean-ups.
+const AGENT: &str = concat!("crane-client/", env!("CARGO_PKG_VERSION"));
 
 impl Client {
     /// A client that takes its token from a file in which another program renews it, and not from `options`.

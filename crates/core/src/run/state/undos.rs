@@ -231,8 +231,16 @@ impl Run {
     }
 
     /// Whether the run has completed or is about to, so that of its undos only the clean-ups are owed.
-    pub(in crate::run) fn only_cleans_up(&self) -> bool {
+    #[doc(hidden)]
+    pub fn only_cleans_up(&self) -> bool {
         self.phase == Phase::Completed || self.is_cleaning_up()
+    }
+
+    /// The round in which the run first completed, if it was reopened since to repeat its clean-ups.
+    #[doc(hidden)]
+    pub fn round_before_repeated_clean_ups(&self) -> Option<Round> {
+        let round = self.facts.undos.work_round;
+        round.filter(|_| self.only_cleans_up())
     }
 
     /// Whether the undo of this call also runs when the run completes.

@@ -10,6 +10,7 @@
 //! its last one or higher, the response is 204, which makes a browser stop reconnecting. For a run in progress, an id
 //! after the last event is refused: no event with that id was ever sent, and waiting for it would leave a gap.
 
+mod earlier_clients;
 mod stream;
 
 use std::time::Duration;
@@ -29,6 +30,7 @@ use crate::api::http::error::ApiError;
 use crate::api::http::query;
 use crate::api::http::routing::{Routes, handlers};
 use crate::api::state::Api;
+use earlier_clients::EarlierClient;
 pub(super) use stream::Subscriber;
 
 pub(in crate::api) fn routes() -> Routes {
@@ -94,8 +96,9 @@ async fn get_events(
     if wants_minimal(&headers) {
         tail.omit_payloads();
     }
+    let earlier = EarlierClient::of(&api, id, &headers);
     if as_list {
-        return list(tail).await;
+        return list(tail, earlier).await;
     }
     if tail.is_at_end() {
         return Ok(StatusCode::NO_CONTENT.into_response());
@@ -115,7 +118,7 @@ async fn get_events(
         )
         .with(json!({ "header": LAST_EVENT_ID, "last": last })));
     }
-    Ok(respond(stream::body(&api, id, tail)))
+    Ok(respond(stream::body(&api, id, tail, earlier)))
 }
 
 /// The response with a stream of events.
@@ -163,11 +166,15 @@ fn window(query: Option<&str>, seen: Seq) -> Result<Option<EventWindow>, ApiErro
 }
 
 /// Responds with the events so far, as a JSON array.
-async fn list(tail: Tail) -> Result<Response, ApiError> {
-    let pieces = futures_util::stream::unfold(Some(tail), |tail| async move {
-        let mut tail = tail?;
-        match tail.next_stored().await {
-            Ok(piece) => piece.map(|piece| (Ok(piece), Some(tail))),
+async fn list(tail: Tail, earlier: Option<EarlierClient>) -> Result<Response, ApiError> {
+    let pieces = futures_util::stream::unfold(Some((tail, earlier)), |reader| async move {
+        let (mut tail, mut earlier) = reader?;
+        let piece = match (tail.next_stored().await, &mut earlier) {
+            (Ok(Some(piece)), Some(earlier)) => earlier.elements(piece).await.map(Some),
+            (piece, _) => piece,
+        };
+        match piece {
+            Ok(piece) => piece.map(|piece| (Ok(piece), Some((tail, earlier)))),
             Err(error) => Some((Err(error.into()), None)),
         }
     });

@@ -12,6 +12,7 @@ use metrics::{Gauge, gauge};
 use serde_json::json;
 use tokio::time::{Instant, Interval, MissedTickBehavior};
 
+use super::earlier_clients::EarlierClient;
 use crate::api::http::measure::SUBSCRIBERS;
 use crate::api::state::Api;
 use crate::life::{Life, Phase};
@@ -45,6 +46,7 @@ impl Drop for Subscriber {
 struct Stream {
     run: RunId,
     tail: Tail,
+    earlier: Option<EarlierClient>,
     /// What steps report while they run, if they run on this node.
     progress: ProgressReader,
     life: Life,
@@ -53,7 +55,7 @@ struct Stream {
 }
 
 /// The body of the answer: everything that `tail` receives.
-pub(super) fn body(api: &Api, run: RunId, tail: Tail) -> Body {
+pub(super) fn body(api: &Api, run: RunId, tail: Tail, earlier: Option<EarlierClient>) -> Body {
     let every = limits::STREAM_HEARTBEAT;
     let mut comments = tokio::time::interval_at(Instant::now() + every, every);
     // A reader that stalls for a minute should not then get four comments at once.
@@ -61,6 +63,7 @@ pub(super) fn body(api: &Api, run: RunId, tail: Tail) -> Body {
     let stream = Stream {
         run,
         tail,
+        earlier,
         progress: api.node.runtime().progress(run),
         life: api.life.clone(),
         comments,
@@ -93,6 +96,12 @@ impl Stream {
             progress = self.progress.next() => return Some((frame(&progress), true)),
             () = self.life.reached(Phase::Closing) => return None,
             _ = self.comments.tick() => return Some((Bytes::from_static(COMMENT), true)),
+        };
+        let heard = match (heard, &mut self.earlier) {
+            (Ok(StreamItem::Frames(frames)), Some(earlier)) => {
+                earlier.frames(&frames).await.map(StreamItem::Frames)
+            }
+            (heard, _) => heard,
         };
         match heard {
             Ok(StreamItem::Frames(bytes)) => Some((bytes, true)),
