@@ -7,10 +7,11 @@ use std::sync::Arc;
 
 use crane_core::event::TaskLease;
 use crane_core::{RunId, Timestamp, limits};
+use serde::Deserialize;
 
 use super::body::{AwaitedBody, Body};
 use super::{TaskQueues, TaskUpdate};
-use crate::tasks::messages::SessionId;
+use crate::tasks::messages::{SessionId, WorkerUpdate};
 use crate::tasks::token::TaskId;
 
 /// A task that a living worker lists, although its attempt has ended.
@@ -19,6 +20,15 @@ struct Listing<'a> {
     session: &'a SessionId,
     /// Whether it is from before a rewind, so that its step means nothing.
     is_outdated: bool,
+    /// The local calls of a function that go on; `None` if any may.
+    calls: Option<&'a [Arc<str>]>,
+}
+
+/// What a worker reports as the progress of a function whose task has ended.
+#[derive(Deserialize)]
+struct GoingOn {
+    /// The ids of the local calls that go on. They only become fewer, so an old report does no harm.
+    going_on: Vec<Arc<str>>,
 }
 
 impl Listing<'_> {
@@ -26,7 +36,10 @@ impl Listing<'_> {
     fn may_be(&self, body: &Body) -> bool {
         match self.is_outdated {
             true => body.is_rewound && !self.task.attempt.is_look_up(),
-            false => body.is_in(self.task),
+            false => {
+                let named = self.calls.zip(body.local.as_ref());
+                body.is_in(self.task) && named.is_none_or(|(calls, call)| calls.contains(call))
+            }
         }
     }
 }
@@ -48,6 +61,20 @@ impl TaskQueues {
             ask_at: now.after(limits::TASK_SWEEP),
         };
         self.awaited_bodies.insert(awaited.body.run, awaited);
+    }
+
+    /// Notes which local calls go on in the ended tasks that a worker lists, so that no undo waits for the others.
+    pub(super) fn note_going_on(&mut self, update: &WorkerUpdate) {
+        for (token, data) in &update.progress {
+            if let Some(task) = TaskId::of(token).filter(|task| self.task(*task).is_none())
+                && let Some(session) = self.sessions.get_mut(&update.session)
+                && (session.tasks.lingering.contains(&task) || session.stops.contains_key(token))
+                && data.size() <= limits::PROGRESS_BYTES
+                && let Ok(GoingOn { going_on }) = serde_json::from_str(data.as_str())
+            {
+                session.tasks.going_on.insert(task, going_on);
+            }
+        }
     }
 
     /// Wakes the runs whose awaited bodies are over, and asks the workers of the others for news.
@@ -98,6 +125,7 @@ impl TaskQueues {
                     task,
                     session: id,
                     is_outdated,
+                    calls: session.tasks.going_on.get(&task).map(Vec::as_slice),
                 })
         })
     }
@@ -120,9 +148,11 @@ impl TaskQueues {
             self.awake_since.max(body.owned_since)
         };
         let is_silent = |lease: &&Arc<TaskLease>| {
-            let living = (lease.session.as_ref()).filter(|id| !self.is_dismissed(id, now));
-            living
-                .is_some_and(|id| (self.sessions.get(id)).is_none_or(|it| it.seen_at < awake_since))
+            lease.session.as_ref().is_some_and(|id| {
+                let is_dead = self.dismissed.at(id).is_some_and(|at| lease.taken_at <= at);
+                let session = self.sessions.get(id);
+                !is_dead && session.is_none_or(|it| !it.has_listed(body.run.shard(), awake_since))
+            })
         };
         let patience = (body.lease.as_ref().filter(is_silent))
             .map_or(limits::SHORTEST_LEASE, |lease| lease.length);

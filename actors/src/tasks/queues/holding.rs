@@ -75,6 +75,10 @@ impl TaskQueues {
         let may_hold = |id: &TaskId| holding.contains_key(id) || is_omitted(id);
         self.end_overdue_of(&update.session, is_poll, may_hold);
         let session = self.sessions.entry(update.session.clone()).or_default();
+        session.tasks.listed_at = session.seen_at;
+        session.tasks.unlisted_shards.clear();
+        (session.tasks.unlisted_shards).extend(relay.iter().flat_map(|relay| &relay.elsewhere));
+        session.tasks.going_on.retain(|id, _| may_hold(id));
         session.tasks.lingering.retain(may_hold);
         (session.tasks.lingering).extend(unknown.iter().map(|(id, _)| *id));
         session.tasks.outdated.retain(is_omitted);

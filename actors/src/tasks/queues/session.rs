@@ -8,7 +8,7 @@ use std::collections::{BTreeSet, HashMap, HashSet};
 use std::sync::Arc;
 use std::time::Duration;
 
-use crane_core::{NodeName, Timestamp, ToolName, limits};
+use crane_core::{NodeName, ShardId, Timestamp, ToolName, limits};
 use tokio::sync::Notify;
 
 use super::TaskQueues;
@@ -71,6 +71,12 @@ pub(super) struct SessionTasks {
     /// Tasks that the worker lists from before a rewind (a loss of stored data). Their step and attempt numbers are no
     /// longer meaningful.
     pub(super) outdated: BTreeSet<TaskId>,
+    /// For a function whose task has ended, the local calls that still go on, if the worker has said which.
+    pub(super) going_on: HashMap<TaskId, Vec<Arc<str>>>,
+    /// When the worker last listed its tasks. Its other requests, such as entries, only show that it lives.
+    pub(super) listed_at: Timestamp,
+    /// The shards that its frontend has left out of that list, since it took them for another node's.
+    pub(super) unlisted_shards: Vec<u16>,
     pub(super) portion: Portion,
 }
 
@@ -190,6 +196,12 @@ impl Session {
         let poll = &mut self.last_poll;
         (self.seen_at, poll.answered_at) = (back(self.seen_at), back(poll.answered_at));
         (poll.open_until, poll.cut_at) = (poll.open_until.map(&back), poll.cut_at.map(&back));
+        self.tasks.listed_at = back(self.tasks.listed_at);
+    }
+
+    /// Whether this node has got the worker's tasks of a shard at or after this time.
+    pub(super) fn has_listed(&self, shard: ShardId, since: Timestamp) -> bool {
+        self.tasks.listed_at >= since && !self.tasks.unlisted_shards.contains(&shard.0)
     }
 
     /// Whether its worker seems to be there.
@@ -324,6 +336,7 @@ impl TaskQueues {
             Noted::Report if update.holding.is_some() => self.compare(update, false, seal, now),
             Noted::Report | Noted::Overtaken => Vec::new(),
         };
+        self.note_going_on(update);
         if noted != Noted::Overtaken && update.relay.as_ref().is_some_and(|relay| relay.is_cut) {
             let session = update.session.clone();
             self.leave(&PollId { session, number }, true, now);
