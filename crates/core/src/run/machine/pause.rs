@@ -29,10 +29,10 @@ impl Run {
     /// The earliest deadline of a step that the run has to enforce now.
     pub(super) fn first_deadline(&self) -> Option<(Timestamp, StepIndex)> {
         // Leave out the timeouts that the task queues enforce, the deadlines that are frozen until an operator clears a
-        // rewind, and those of waits whose signals have arrived in time.
+        // rewind, and those of waits that have to let an earlier signal go first.
         let mut deadlines = (self.facts.agenda.deadlines.iter().copied())
             .filter(|(_, step)| !(self.live.queues_time_tasks && self.is_with_worker(*step)))
-            .filter(|(_, step)| !self.stands_still(*step) && !self.has_signal_waiting(*step));
+            .filter(|(at, step)| !self.stands_still(*step) && !self.is_behind_signal(*step, *at));
         // A pause does not stop calls that have started, so only their deadlines count during one.
         deadlines.find(|(_, step)| {
             !self.is_paused()

@@ -105,6 +105,13 @@ impl Run {
             && (self.wait(step)).is_some_and(|wait| wait.kind() == WaitKind::Signal)
     }
 
+    /// Whether this is a sleep or a wait for a signal, whose deadline passes only after the signals that came before it.
+    pub(in crate::run) fn keeps_order_with_signals(&self, step: StepIndex) -> bool {
+        let kind = || self.wait(step).map(|wait| wait.kind());
+        self.cancelling(step).is_droppable()
+            && matches!(kind(), Some(WaitKind::Time | WaitKind::Signal))
+    }
+
     /// Whether this wait has taken a signal that it can still give back.
     pub(in crate::run) fn may_return_signal(&self, step: StepIndex) -> bool {
         self.facts.signals.may_return(step)

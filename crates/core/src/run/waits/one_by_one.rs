@@ -10,6 +10,9 @@
 //!                                                └─ it cancels the wait, or ends first ──> signal_returned
 //! ```
 //!
+//! Its sleeps and the timeouts of its waits take their places in that order by their times. So signals that arrive in
+//! time come before a deadline, even if no worker is there to take them until after it.
+//!
 //! The order is then in the record, and every replay has the same. A wait whose signal has gone back stays completed
 //! there, since the function may have seen that it ended.
 
@@ -23,6 +26,7 @@ use crate::run::machine::context::Context;
 use crate::run::state::drops::LatestSignal;
 use crate::run::state::workflows::Workflow;
 use crate::run::{Run, StepState, StepStatus, WaitReason};
+use crate::time::Timestamp;
 
 impl Run {
     /// Gives each blocked function its next signal, if one is there. Returns whether that has added an event.
@@ -55,19 +59,49 @@ impl Run {
         let waits = asking.iter().filter(|(_, kind)| **kind == WaitKind::Signal);
         let claims = waits.filter_map(|(step, _)| {
             let is_open = self.takes_signals_one_by_one(*step) && !self.part_of(*step).is_stopped;
-            let signal = is_open.then(|| self.signal_for(*step))??.seq;
-            claimed.insert(signal).then_some((signal, *step))
+            let signal = is_open.then(|| self.signal_for(*step))??;
+            claimed.insert(signal.seq).then_some((signal, *step))
         });
-        let due =
-            claims.filter(|(_, step)| self.parent_of(*step).is_some_and(|it| self.is_blocked(it)));
-        due.min().map(|(_, step)| step)
+        let due = claims.filter(|(signal, step)| {
+            self.parent_of(*step)
+                .is_some_and(|it| self.is_blocked(it) && !self.has_deadline_before(it, signal.at))
+        });
+        let oldest = due.min_by_key(|(signal, _)| signal.seq);
+        oldest.map(|(_, step)| step)
     }
 
-    /// Whether a signal is there for this wait, whose function is not ready for it yet. It does not expire meanwhile.
-    pub(in crate::run) fn has_signal_waiting(&self, step: StepIndex) -> bool {
-        self.takes_signals_one_by_one(step)
-            && self.signal_for(step).is_some()
-            && !self.parent_of(step).is_some_and(|it| self.is_blocked(it))
+    /// Whether this deadline of a wait must not pass yet, because its function has still to get a signal that came first.
+    pub(in crate::run) fn is_behind_signal(&self, step: StepIndex, deadline: Timestamp) -> bool {
+        if !self.facts.signals.has_any() || !self.keeps_order_with_signals(step) {
+            return false;
+        }
+        let workflow = self.parent_of(step).filter(|it| !self.is_blocked(*it));
+        let Some((workflow, record)) = workflow.and_then(|it| Some((it, self.record(it)?))) else {
+            return false;
+        };
+        if self.signal_for(step).is_some() {
+            true
+        } else if self.signal_on_its_way(workflow, record).is_some() {
+            // The function has yet to react to that one, and may then wait for any name.
+            self.facts.signals.has_any_before(deadline)
+        } else {
+            let open = self.facts.agenda.asking.keys().copied();
+            open.filter(|it| self.parent_of(*it) == Some(workflow))
+                .filter(|it| self.takes_signals_one_by_one(*it))
+                .any(|it| self.signal_for(it).is_some_and(|given| given.at < deadline))
+        }
+    }
+
+    /// Whether a sleep or a timeout of this workflow's function was due before `time`, and has not ended its wait yet.
+    fn has_deadline_before(&self, workflow: StepIndex, time: Timestamp) -> bool {
+        let deadlines = self.facts.agenda.deadlines.iter();
+        let mut earlier = deadlines.take_while(|(deadline, _)| *deadline < time);
+        earlier.any(|(_, step)| {
+            self.parent_of(*step) == Some(workflow)
+                && self.keeps_order_with_signals(*step)
+                && self.signal_for(*step).is_none()
+                && !self.stands_still(*step)
+        })
     }
 
     /// Whether the function of this workflow has dealt with its latest signal, and waits.

@@ -126,6 +126,12 @@ impl Signals {
         !self.kept.is_empty() || !self.direct.is_empty()
     }
 
+    /// Whether any signal that waits to be taken has arrived before this time.
+    pub(in crate::run) fn has_any_before(&self, time: Timestamp) -> bool {
+        let oldest = self.kept.values().filter_map(VecDeque::front);
+        oldest.chain(self.direct.values()).any(|it| it.at < time)
+    }
+
     /// How many signals are kept under each name.
     pub(in crate::run) fn counts(&self) -> BTreeMap<&str, usize> {
         let mut counts = BTreeMap::new();
@@ -251,6 +257,11 @@ impl Signals {
 
     pub(in crate::run) fn has_returned(&self, step: StepIndex) -> bool {
         self.returned.contains(&step)
+    }
+
+    /// Marks a copied wait whose signal has gone back in the source. This run does not have that signal.
+    pub(in crate::run) fn mark_returned(&mut self, step: StepIndex) {
+        self.returned.insert(step);
     }
 
     /// Puts the signal that ended this wait back. Returns the name under which it is kept.

@@ -94,6 +94,44 @@ fn a_wait_whose_signal_is_there_does_not_expire_before_its_turn() {
 }
 
 #[test]
+fn a_deadline_comes_after_the_signals_that_arrived_in_time() {
+    let mut flow = Flow::dropping();
+    let sleep = json!({"id": "s", "wait": {"for": "10s"}});
+    flow.say(json!({"calls": [wait("a", "add"), sleep], "suspend": true}));
+    // No worker takes the function until long after the sleep.
+    flow.turn([signal("add", "a"), signal("add", "b")]);
+    flow.pass(20);
+    assert_eq!(ends(&flow.say(json!({}))), json!([["a", "a"]]));
+    let answer = flow.say(json!({"calls": [wait("b", "add")], "blocked": true}));
+    assert_eq!(ends(&answer), json!([["b", "b"], ["s", null]]));
+}
+
+#[test]
+fn a_later_signal_does_not_overtake_a_deadline_that_was_held_back() {
+    let mut flow = Flow::dropping();
+    let sleep = json!({"id": "s", "wait": {"for": "10s"}});
+    flow.say(json!({"calls": [wait("a", "add"), sleep], "suspend": true}));
+    flow.turn([signal("add", "a"), signal("other", "o")]);
+    flow.pass(20);
+    flow.turn([signal("add", "late")]);
+    assert_eq!(ends(&flow.say(json!({}))), json!([["a", "a"]]));
+    let answer = flow.say(json!({"calls": [wait("b", "add")], "blocked": true}));
+    assert_eq!(ends(&answer), json!([["s", null], ["b", "late"]]));
+}
+
+#[test]
+fn a_sleep_waits_only_for_a_signal_that_its_function_may_get() {
+    for (name, slept) in [("add", json!([])), ("other", json!([["s", null]]))] {
+        let mut flow = Flow::dropping();
+        let sleep = json!({"id": "s", "wait": {"for": "10s"}});
+        flow.say(json!({"calls": [wait("a", "add"), sleep]}));
+        flow.turn([signal(name, "a")]);
+        flow.pass(20);
+        assert_eq!(ends(&flow.say(json!({}))), slept);
+    }
+}
+
+#[test]
 fn an_unread_signal_goes_back_to_its_place() {
     for (member, rules, next) in [
         ("drop", DROPPING_RULES, "first"),
