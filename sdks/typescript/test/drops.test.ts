@@ -228,6 +228,12 @@ it('refuses to make a call interruptible that must not be left halfway', async (
   assert.match(await run(async () => (await caught(call())).message), refusal)
 })
 
+it('takes only an AbortSignal as signal', async () => {
+  const wrong = { signal: new AbortController() as never }
+  const message = await run(async (ctx) => (await caught(ctx.sleep('1s', wrong))).message)
+  assert.match(message, /invalid signal .*AbortController.* of wait "sleep"; use an AbortSignal/)
+})
+
 it('takes only a boolean as interruptible', async () => {
   const [wrong, refusal] = [{ interruptible: 'no' as never }, /invalid interruptible 'no' of .*; use true or false/]
   assert.throws(() => step('look', () => {}, wrong), refusal)

@@ -9,7 +9,7 @@ import type { Attempt } from './attempt.js'
 import type { Equals } from './call-ids.js'
 import { Call, type Request } from './call.js'
 import { sizeOf } from './cost.js'
-import { isUnderDrop, needsUpgrade, onAbort, type Withdrawal } from './drops.js'
+import { checkSignal, isUnderDrop, needsUpgrade, onAbort, type Withdrawal } from './drops.js'
 import { EndedCalls } from './ended-calls.js'
 import { checkNamesake, freeId, noteOrigin } from './origins.js'
 import type { Result } from './outbox.js'
@@ -78,7 +78,7 @@ export class Calls {
     scope.checkUse()
     if (scope.call?.request.body?.isTransaction) throw inTransaction(request, scope.call.request)
     if (request.newOption && !this.attempt.hasDrops) throw needsUpgrade(request, scope)
-    request.signal?.throwIfAborted()
+    checkSignal(request)
     const equals = scope.ids.equals(request.target, request.name, request.identity)
     const { body, origin, judge } = request
     if (body) checkTwins(scope, equals, request)

@@ -44,6 +44,15 @@ export function onAbort({ kind, isInterruptible }: Request): Withdrawal {
   return kind === 'wait' || isInterruptible ? 'drop' : 'cancel'
 }
 
+/** Throws the reason of a call's option `signal` if that is aborted already, and an error if it is no `AbortSignal`. */
+export function checkSignal({ kind, target, signal }: Request): void {
+  if (signal && typeof signal.throwIfAborted !== 'function') {
+    const problem = `invalid signal ${inspect(signal, { depth: -1 })} of ${kind} "${target}"`
+    throw new TypeError(`${problem}; use an AbortSignal, such as controller.signal`)
+  }
+  signal?.throwIfAborted()
+}
+
 /** Whether a scope is a dropped step, or runs inside one. */
 export function isUnderDrop({ call }: Scope): boolean {
   return !!call && (call.isDropped || isUnderDrop(call.scope))

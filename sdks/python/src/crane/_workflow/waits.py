@@ -114,7 +114,7 @@ def inbox(scope: Scope, quiet: Duration | None, within: Duration | None, limit: 
 
 def _check(text: object, kind: str, timeout: object, has_default: bool) -> None:
     if not isinstance(text, str):
-        raise TypeError(f"invalid text {text!r} of the {kind}; use a string")
+        raise TypeError(f"invalid {'name' if kind == 'signal' else 'text'} {text!r} of the {kind}; use a string")
     if has_default and timeout is None:
         raise ValueError(f'the {kind} "{text}" has a default but no timeout, after which it would apply; add timeout=')
 
