@@ -157,8 +157,8 @@ pub struct Call {
     pub kept: bool,
     /// Whether that was the outcome for another input.
     pub approximate: bool,
-    /// Whether it lies in a group or an item that has failed while the run went on. Which calls are made there depends on
-    /// timing, so they do not count when runs are compared.
+    /// Whether it lies in a group or an item that has failed while the run went on, or in a call that has lost a race.
+    /// Which calls are made there depends on timing, so they do not count when runs are compared.
     #[serde(skip)]
     pub is_abandoned: bool,
 }

@@ -56,6 +56,8 @@ pub(crate) enum Note {
         unread: Vec<StepIndex>,
         read: Vec<StepIndex>,
     },
+    /// In a fork: the source's function has not read the signal of this copied wait, so the fork's must not either.
+    SignalLeft(Arc<str>),
     /// A caller went on after this error of a provider.
     ErrorFollowed(Arc<FollowedError>),
     /// The caller waits for the provider of this call after all, and sends its request anew.

@@ -28,7 +28,8 @@ pub struct ReplayTerms {
     /// that its functions have withdrawn. Each with whether its timeout was the cause.
     pub cut_short: Vec<(Arc<str>, bool)>,
     /// The ids of the calls of a workflow in the order of their ends, if one of them is replayed in turn. Each
-    /// list follows the address or the id of its workflow.
+    /// list follows the address or the id of its workflow. An id that comes twice has the position of the second, and
+    /// the ends behind the first wait for it too.
     pub end_orders: Vec<(Arc<str>, Vec<Arc<str>>)>,
 }
 

@@ -26,6 +26,7 @@ mod mode;
 mod state;
 mod transitions;
 
+pub(super) use end_order::Reveal;
 pub(super) use index::SourceIndex;
 pub(super) use state::Replay;
 pub(super) use transitions::{ReplayEvent, accepts};

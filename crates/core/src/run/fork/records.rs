@@ -22,7 +22,7 @@ use serde_json::json;
 
 use super::Done;
 use crate::event::{
-    CallKind, Event, Guard, RecordedCall, Remembered, RememberedCall, RequestTerms,
+    CallKind, Event, Guard, Note, RecordedCall, Remembered, RememberedCall, RequestTerms,
 };
 use crate::ids::{Attempt, Seq, StepIndex, ToolName};
 use crate::json::Json;
@@ -150,11 +150,30 @@ impl Run {
             calls.chain(values.map(|drawn| (drawn.seq, self.inherited_value(drawn)))),
         );
         let mut all = Vec::from_iter(all.into_values());
+        let copied = record.calls.keys().filter(|step| kept.contains(step));
+        all.extend(copied.filter_map(|step| self.inherited_return(*step)));
         // The records of all workflows are stored in one sequence, in which a key marks where the next one begins.
         if let Some(first) = all.first_mut() {
             first.call.key = Some(key);
         }
         all
+    }
+
+    /// In the source: the note that goes with a wait whose signal has gone back. The wait itself is copied like any
+    /// other, since the function may have seen that it ended, as with `ctx.first`.
+    fn inherited_return(&self, step: StepIndex) -> Option<Inherited> {
+        let wait = self.has_returned_signal(step).then_some(step)?;
+        let note = Note::SignalLeft(self.recorded_call(wait)?.id.clone());
+        let seq = self.call_state(wait)?.ended;
+        let Event::ValueRecorded { id, parent, value } = note.pack(seq) else {
+            return None;
+        };
+        Some(self.inherited_value(&DrawnValue {
+            id,
+            parent,
+            value,
+            seq,
+        }))
     }
 
     /// The content of a value that may be a reference to a payload. If the payload is not loaded, this returns `null`,

@@ -17,10 +17,11 @@
 //! miss there is no failure yet.
 //!
 //! Agents and workflows follow their source as in any fork. Children, and the agents, plans and workflows that a
-//! function calls, are replayed in turn. [`source`] reads a source, [`serve`] decides, and [`record`] lists what a run
-//! has done.
+//! function calls, are replayed in turn. [`source`] reads a source, [`races`] its order of ends, [`serve`] decides, and
+//! [`record`] lists what a run has done.
 
 mod calls;
+mod races;
 mod record;
 mod serve;
 mod source;

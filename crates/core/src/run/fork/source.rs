@@ -114,10 +114,9 @@ impl Run {
             let inside = in_children.get(&step).map_or(&[][..], Vec::as_slice);
             let is_repeated = repeated.contains(&step);
             if self.is_inherited(step) && !changed.contains(&step) && !is_repeated {
-                // This is a function's call. It is copied below, with the record of its workflow, unless it is a wait
-                // whose signal the function has not read.
+                // This is a function's call. It is copied below, with the record of its workflow.
                 copied_whole.insert(step);
-                recorded.extend((!self.has_returned_signal(step)).then_some(step));
+                recorded.insert(step);
             } else if self.executor(step).keeps_a_record() {
                 workflows.push(step);
             } else if self.is_keepable(step) && !(changed.contains(&step) && inside.is_empty()) {

@@ -12,12 +12,24 @@ use crate::ids::Seq;
 /// The ends of one function's calls, and how many of them the function of the replay may see.
 #[derive(Clone, Debug, PartialEq)]
 pub(in crate::run) struct EndOrder {
-    /// The ids of the calls, in the order of their ends.
+    /// The ids of the calls, in the order of their ends. A call that is replayed in turn also has an earlier place,
+    /// from which on the ends wait for it (see `fork/replay/races.rs`).
     ids: Vec<Arc<str>>,
-    /// The position of each id in `ids`.
+    /// The last position of each id in `ids`.
     ranks: BTreeMap<Arc<str>, usize>,
     /// How many of these ends are visible.
     shown: usize,
+}
+
+/// Which of the hidden ends a function gets.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(in crate::run) enum Reveal {
+    /// Those that are next in order.
+    Due,
+    /// Those before the first call that goes on without the function.
+    UpToOpenCall,
+    /// All of them, and each further one as soon as it comes.
+    All,
 }
 
 impl EndOrder {
@@ -34,14 +46,25 @@ impl EndOrder {
         self.ranks.contains_key(id)
     }
 
+    /// Whether the order has earlier places. One that an earlier release has stored has none, and keeps its rules: a
+    /// suspension reveals all ends, and the end of an unlisted call is never hidden.
+    pub(in crate::run) fn is_strict(&self) -> bool {
+        self.ranks.len() < self.ids.len()
+    }
+
     /// The position of a call's end in the order that the function sees; `None` while that end is hidden. `ended` is
     /// the number of the event that ended the call in the replay.
     pub(in crate::run) fn position(&self, id: &str, ended: Seq) -> Option<Seq> {
         match self.ranks.get(id) {
             Some(rank) => (*rank < self.shown).then_some(Seq(*rank as u64 + 1)),
-            // Other calls follow all calls of the source, in the order in which they ended.
-            None => Some(Seq(ended.0 + self.ids.len() as u64)),
+            None => self.position_of_unlisted(ended),
         }
+    }
+
+    /// The same for a call that the source did not see end. Such calls follow all others, in the order of their ends.
+    pub(in crate::run) fn position_of_unlisted(&self, ended: Seq) -> Option<Seq> {
+        let is_shown = !self.is_strict() || self.shown == self.ids.len();
+        is_shown.then_some(Seq(ended.0 + self.ids.len() as u64))
     }
 
     /// The ids of the calls whose ends are still hidden, in order.

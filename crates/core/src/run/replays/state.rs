@@ -90,11 +90,6 @@ impl Replay {
         self.approximate.contains(&step)
     }
 
-    /// Whether a function of the source left the call with this id without an outcome.
-    pub(in crate::run) fn was_withdrawn(&self, id: &str) -> bool {
-        self.cut_short.contains_key(id)
-    }
-
     /// Notes that a call was copied from the source before its function made it.
     pub(in crate::run) fn mark_unreached(&mut self, step: StepIndex) {
         self.unreached.insert(step);
@@ -168,7 +163,8 @@ impl Run {
 
     /// Whether the source left this step, or one around it, without an outcome.
     pub(in crate::run) fn is_cut_short(&self, step: StepIndex) -> bool {
-        let mut around = self.outward_steps(step);
+        let around = self.outward_steps(step);
+        let mut around = around.flat_map(|step| self.callers(step).chain([step]));
         around.any(|step| self.was_cut_short(step).is_some())
     }
 

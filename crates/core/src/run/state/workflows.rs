@@ -346,6 +346,8 @@ pub(in crate::run) struct Unanswered {
     pub(in crate::run) over: Option<OverReason>,
     /// The last event that the function has read. The answer has the changes after it.
     pub(in crate::run) after: Seq,
+    /// Whether its SDK knows that a signal can go back after it has ended a wait.
+    pub(in crate::run) knows_returns: bool,
     /// The approximate size in bytes at which the answer is cut off, so that the function must ask for more.
     pub(in crate::run) room: usize,
     /// The range of the entry's events: after the first number, up to the second.

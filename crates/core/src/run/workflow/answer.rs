@@ -151,8 +151,12 @@ impl Run {
                     if is_known_to_function {
                         return None;
                     }
+                    if !entry.knows_returns && self.has_returned_signal(step) {
+                        return self.item(record, step, call, false).map(as_withdrawn);
+                    }
                     let mark = self.mark_of_return(step, call);
-                    if mark.is_some() && call.ended <= entry.after {
+                    // The end of a copied wait may have been hidden so far.
+                    if mark.is_some() && call.ended <= entry.after && !call.is_kept {
                         return mark;
                     }
                     answer.record.extend(mark);
@@ -252,9 +256,10 @@ impl Run {
     fn mark_of_return(&self, step: StepIndex, state: &CallState) -> Option<Item> {
         let wait = self.has_returned_signal(step).then_some(step)?;
         let call = &self.recorded_call(wait)?.id;
+        let seq = self.shown_end(wait, call, state.ended)?;
         Some(Item {
             id: ValueId::Returned { call }.pack().into(),
-            value: Some(Json::from_value(&json!(state.ended))),
+            value: Some(Json::from_value(&json!(seq))),
             ..Item::default()
         })
     }
@@ -297,6 +302,16 @@ impl Run {
             key: address.idempotency_key(self.id, None, state.key_round.unwrap_or(self.round)),
             step: address,
         })
+    }
+}
+
+/// A wait whose signal has gone back, for an earlier SDK. That knows no mark, and would read the signal a second time.
+fn as_withdrawn(item: Item) -> Item {
+    Item {
+        seq: None,
+        output: None,
+        again: true,
+        ..item
     }
 }
 

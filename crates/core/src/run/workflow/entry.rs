@@ -36,8 +36,8 @@ use crate::run::{Outcome, Phase, Run, StepStatus};
 use crate::tool::ToolError;
 use crate::warning::WarningKind;
 use crate::workflow::{
-    AnswerStatus, CallError, LocalResult, ReceivedEntry, RecordedValue, ValueId, WorkflowEnd,
-    WorkflowEntry,
+    AnswerStatus, CallError, DROPPING_RULES, LocalResult, ReceivedEntry, RecordedValue, ValueId,
+    WorkflowEnd, WorkflowEntry,
 };
 
 /// The context for deciding one entry.
@@ -86,6 +86,7 @@ impl Run {
             status: AnswerStatus::Ok,
             over: None,
             after: input.entry.after,
+            knows_returns: input.entry.rules >= DROPPING_RULES,
             room: input.room,
             events: (self.seq, self.seq),
             same: BTreeSet::new(),

@@ -32,12 +32,15 @@ impl Deciding<'_, '_> {
         let unreached = entry.unreached.iter().filter_map(|id| record.find(id));
         let unreached = BTreeSet::from_iter(unreached.map(|(step, _)| step));
         // A result is unread if it arrived after the last event that the function has seen. It is also unread if an
-        // earlier attempt got it, and this one reached neither the call nor a local call around it.
+        // earlier attempt got it, and this one reached neither the call nor a local call around it. A call that a drop
+        // has cut off has no result to read.
         let is_unread = |step: StepIndex| {
             let mut call_and_callers = run.callers(step).chain([step]);
             record.calls.get(&step).is_some_and(|call| {
                 let is_read = call.stage == Stage::Ended && call.ended <= entry.after;
-                !is_read || call_and_callers.all(|step| unreached.contains(&step))
+                !is_read
+                    || run.is_cut_off(step)
+                    || call_and_callers.all(|step| unreached.contains(&step))
             })
         };
         // The inbox call may be nested in one of this function's calls, so check the steps around it as well.

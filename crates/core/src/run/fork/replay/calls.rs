@@ -84,12 +84,11 @@ impl Run {
         all
     }
 
-    /// Whether the step has completed or failed.
+    /// Whether the step has completed or failed. A wait does not count if its signal went back and it was made anew.
     pub(super) fn has_outcome(&self, step: StepIndex) -> bool {
-        matches!(
-            self.status_of(step),
-            Some(StepStatus::Completed | StepStatus::Failed)
-        )
+        let is_superseded = self.has_returned_signal(step) && self.call_state(step).is_none();
+        let status = self.status_of(step);
+        matches!(status, Some(StepStatus::Completed | StepStatus::Failed)) && !is_superseded
     }
 
     /// Whether the run has completed without needing this step: it lies in a group, item or iteration that failed or

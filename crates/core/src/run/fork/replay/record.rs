@@ -100,7 +100,9 @@ impl Run {
                 let (turns, cost) = self.answers_in(step);
                 record.turns += turns;
                 record.cost_usd = sum(record.cost_usd, cost);
-                record.calls.push(self.listed_call(step, asked, &mut shown));
+                let mut call = self.listed_call(step, asked, &mut shown);
+                call.is_abandoned |= self.belongs_to_loser(step, &models);
+                record.calls.push(call);
                 listed_whole.extend(is_one_call.then_some(step));
             } else if let Some(run) = self.child(step) {
                 let (step, after) = (self.name_of(step), record.calls.len());

@@ -225,27 +225,6 @@ impl Run {
         self.with_changes(step, outcome)
     }
 
-    /// The ids of a workflow's calls in the order in which they ended. A call that the replay goes through again ends
-    /// after all the copied ones, so a function that races its calls could see another winner. Without such a call the
-    /// record has the right order already, and this returns `None`.
-    fn end_order(
-        &self,
-        workflow: StepIndex,
-        selection: &Selection,
-    ) -> Option<(Arc<str>, Vec<Arc<str>>)> {
-        let calls = self.record(workflow)?.calls.iter();
-        let ended = calls.filter(|(step, _)| {
-            self.has_outcome(**step) && self.executor(**step).is_matched_by_id()
-        });
-        let ended = BTreeMap::from_iter(ended.map(|(step, call)| (call.ended, *step)));
-        let ids = ended
-            .values()
-            .filter_map(|step| Some(self.recorded_call(*step)?.id.clone()));
-        let is_repeated = |step| selection.repeated.contains(step);
-        (ended.len() > 1 && ended.values().any(is_repeated))
-            .then(|| (self.replay_key(workflow), ids.collect()))
-    }
-
     /// Whether the step failed after another failure had already ended its group. A replay answers calls at once, so
     /// this failure could come first there, and fail the group with another error. It is therefore treated as no
     /// outcome.
@@ -261,10 +240,13 @@ impl Run {
 
     /// If the source stopped at this step with work unfinished: the step's `replay_key`, and whether its own timeout
     /// was the cause. That covers a failed step with steps inside, and the calls that a function or a stopped group
-    /// gave up.
+    /// gave up, even if they still got an outcome.
     fn cut_short(&self, step: StepIndex) -> Option<(Arc<str>, bool)> {
         let state = self.step(step)?;
+        let is_unread = self.is_dropped(step) || self.has_returned_signal(step);
+        let is_call = self.call_state(step).is_some();
         let is_cut = match state.status {
+            _ if is_unread => is_call,
             StepStatus::Failed => {
                 !self.facts.graph.inside(step).is_empty() || self.has_failed_late(step)
             }
@@ -282,7 +264,8 @@ impl Run {
             kind == Some(ErrorKind::Timeout) && is_own
         };
         // A function that has failed may well do so again, at once.
-        let is_cut = is_cut && (!self.executor(step).depends_on_code() || is_timeout());
+        let is_loser = is_call && (is_unread || state.status != StepStatus::Failed);
+        let is_cut = is_cut && (!self.executor(step).depends_on_code() || is_loser || is_timeout());
         is_cut.then(|| (self.replay_key(step), is_timeout()))
     }
 

@@ -11,6 +11,7 @@ use crate::ids::{Attempt, PartIndex, StepIndex};
 use crate::json::Json;
 use crate::plan::{Action, OnError, Step};
 use crate::run::machine::waiting::WaitingFor;
+use crate::run::replays::Reveal;
 use crate::run::state::facts::RunFacts;
 use crate::run::state::workflows::Changes;
 use crate::run::{Phase, Run, StepState, StepStatus, WaitReason};
@@ -219,12 +220,12 @@ impl Run {
             Event::CodeSuspended { ignored, resumes } => {
                 self.move_step(step, at, |run| run.suspend(step, ignored, *resumes));
                 // A replay hides results until they are next in the source's order. This function can go no further
-                // with those that it has seen, so it gets the rest.
+                // with those that it has seen, so it no longer waits for calls that it has not made.
                 if let Some(workflow) = self
                     .parent_of(step)
                     .filter(|_| self.mode().follows_end_order())
                 {
-                    self.show_ends(workflow, true, at);
+                    self.show_ends(workflow, Reveal::UpToOpenCall, at);
                 }
             }
             Event::CodeDiverged(divergence) => {

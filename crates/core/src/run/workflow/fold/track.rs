@@ -15,6 +15,7 @@ use std::sync::Arc;
 use crate::event::{CallKind, RecordedCall};
 use crate::ids::{Attempt, Seq, StepIndex};
 use crate::run::graph::Executor;
+use crate::run::replays::Reveal;
 use crate::run::state::workflows::{CallState, Slot, Stage};
 use crate::run::{Run, StepStatus, WaitReason};
 use crate::time::Timestamp;
@@ -40,7 +41,7 @@ impl Run {
         self.enter(part);
         self.note(workflow);
         if self.is_replay() && call.kind != CallKind::Model {
-            self.follow_new_call(workflow, &call.id, at);
+            self.follow_new_call(step, &call.id, at);
         }
         let seq = self.seq;
         let Some(record) = self.record_mut(workflow) else {
@@ -264,7 +265,7 @@ impl Run {
         self.track_question(step, stage);
         self.announce(workflow, step, stage, at);
         if stage == Stage::Ended && self.is_replay() {
-            self.show_ends(workflow, false, at);
+            self.show_ends(workflow, Reveal::Due, at);
         }
     }
 

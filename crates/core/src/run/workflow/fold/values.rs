@@ -70,6 +70,13 @@ impl Run {
             }
             Some(Note::Asks(call)) => _ = record.subjects.asking.insert(call),
             Some(Note::ErrorFollowed(error)) => _ = self.follow_error(workflow, error),
+            // A fork of this fork gets a new note, together with the wait.
+            Some(Note::SignalLeft(wait)) => {
+                if let Some((step, _)) = record.find(&wait) {
+                    self.facts.signals.mark_returned(step);
+                }
+                return;
+            }
             Some(note) => {
                 self.follow_note(workflow, note, at);
                 return;
@@ -133,6 +140,7 @@ impl Run {
             | Note::Asks(_)
             | Note::Used(_)
             | Note::Unused(_)
+            | Note::SignalLeft(_)
             | Note::ErrorFollowed(_) => {}
         }
         Some(())
