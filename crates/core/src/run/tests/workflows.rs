@@ -17,6 +17,7 @@ mod inbox;
 mod one_by_one;
 mod proxy;
 mod questions;
+mod races;
 mod random;
 mod rehearsals;
 mod replaced;

@@ -160,6 +160,24 @@ fn a_call_records_its_messages_with_its_end_and_none_is_delivered_twice() {
 }
 
 #[test]
+fn a_workflow_that_a_drop_cuts_off_gives_its_messages_back() {
+    for (is_dropped, delivered) in [(true, &[][..]), (false, &[1])] {
+        let mut flow = turn();
+        flow.rules = DROPPING_RULES;
+        flow.say(json!({"calls": [{"id": "c", "workflow": "child"}]}));
+        flow.say_as("order.child.1", json!({"calls": [inbox("a", json!({}))]}));
+        flow.deliver(&[1]);
+        flow.say_as("order.child.1", json!({}));
+        match is_dropped {
+            true => flow.say(json!({"drop": ["c"]})),
+            false => flow.say_as("order.child.1", json!({"end": {}})),
+        };
+        flow.end();
+        flow.assert_messages(&[1], delivered);
+    }
+}
+
+#[test]
 fn a_call_gathers_until_its_limit_a_pause_or_its_time() {
     let mut flow = turn();
     let start = flow.bench.now;

@@ -3,6 +3,7 @@
 //! no budget be passed, and no message of a thread be delivered twice.
 
 mod drops;
+mod forks;
 
 use self::drops::Seen;
 use super::client::{Asking, ModelRules};
@@ -259,9 +260,9 @@ impl World {
         let (run, mut got) = (&self.flow.bench.run, Vec::new());
         for step in (0..run.steps.len()).map(StepIndex::from_position) {
             let name = run.recorded_call(step).and_then(|it| it.name.as_deref());
-            // The messages of an inner workflow that a drop has stopped do not count.
-            let is_stopped = |it| run.is_dropped(it) && run.output(it).is_none();
-            let is_given_up = name == Some(GIVEN_UP) || run.outward_steps(step).any(is_stopped);
+            // An inner workflow that a drop has cut off gives its messages back.
+            let is_cut_off = run.outward_steps(step).any(|it| run.is_cut_off(it));
+            let is_given_up = name == Some(GIVEN_UP) || is_cut_off;
             let is_read = run.is_inbox(step) && !is_given_up;
             let is_attached = run.find(&run.name_of(step)) == Some(step);
             if let Some(output) = run.output(step).filter(|_| is_read && is_attached) {
@@ -497,21 +498,17 @@ fn check_replays(source: &mut World) {
     };
     replay(other, &Options::default());
     replay(other, &super::super::replays::with_next());
-    let same = replay(rules, &Options::default());
+    let mut same = replay(rules, &Options::default());
     let (before, after) = (&source.flow.bench, &same.flow.bench);
-    let has_undone = before
-        .records
-        .iter()
-        .any(|record| record.event == Event::StepUndoing);
+    // Clean-ups do not count, since no call of the function follows them.
+    let mut events = before.records.iter().map(|record| &record.event);
+    let has_undone = events.any(|event| *event == Event::StepUndoing)
+        && events.any(|event| matches!(event, Event::RunReopened { .. }));
     // A replay has none of the crashes that have ended a function, so it gets to calls that its source has not made.
     let is_poisoned = |event: &Event| matches!(event, Event::StepFailed { error, .. } if error.kind == ErrorKind::Poisoned);
     let has_poisoned = before.records.iter().any(|it| is_poisoned(&it.event));
     let is_beyond = has_poisoned && after.error().contains("the source has no result");
-    // A replay does not make an inner workflow that has lost its race, and hides the later ends until it is idle. A timer
-    // that has lost a later race can fire meanwhile.
-    let has_inner = before.run.facts.workflows.all.len() > 1;
-    let may_race_anew = rules.drops.is_some() && has_inner;
-    if !rules.has_nonces && !has_undone && !is_beyond && !may_race_anew {
+    if !rules.has_nonces && !has_undone && !is_beyond {
         let result = |bench: &Bench| {
             bench
                 .run
@@ -526,6 +523,15 @@ fn check_replays(source: &mut World) {
             source.flow.story(),
             same.flow.story()
         );
+        if rules.drops == Some(Sdk::Dropping) {
+            assert_eq!(
+                same.flow.bench.outcomes(),
+                source.flow.bench.outcomes(),
+                "{rules:?}:\n{}\nits replay:\n{}",
+                source.flow.story(),
+                same.flow.story()
+            );
+        }
     }
 }
 
@@ -567,28 +573,10 @@ fn run(rules: Rules) -> Option<Wrong> {
         return world.wrong;
     } else if rules.has_versions && world.wrong.is_none() {
         return world.has_passed_approval().then_some(Wrong::Unapproved);
-    } else if world.wrong.is_none() && world.may_have_read_returned() {
-        return None;
     }
-    let run = &world.flow.bench.run;
-    if let Some(result) = run
-        .result
-        .clone()
-        .filter(|_| world.wrong.is_none() && !rules.has_nonces && rules.keeps_order)
-        .filter(|_| !rules.has_clean_ups())
-    {
-        let mut fork = World::new(world.flow.fork(&order(json!({})), &[]), rules, 0);
-        fork.finish();
-        assert_eq!(
-            (
-                fork.flow.bench.run.result.as_ref(),
-                fork.effects.len() + fork.paid.len()
-            ),
-            (Some(&result), 0),
-            "{rules:?}:\n{}\nits fork:\n{}",
-            world.flow.story(),
-            fork.flow.story()
-        );
+    let has_result = world.flow.bench.run.result.is_some();
+    if has_result && world.wrong.is_none() && !rules.has_nonces && rules.keeps_order {
+        forks::check(&mut world);
     }
     if world.wrong.is_none()
         && world.flow.bench.run.result.is_some()

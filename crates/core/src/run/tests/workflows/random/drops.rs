@@ -26,7 +26,7 @@ pub(super) struct Seen {
 }
 
 impl Rules {
-    /// Only some programs have clean-ups, since a fork of those makes calls again.
+    /// Only some programs have clean-ups, so that the forks of the others must not make any call.
     pub(in super::super) fn has_clean_ups(self) -> bool {
         self.drops.is_some() && self.seed % 4 == 1
     }
@@ -133,16 +133,6 @@ impl World {
         let dropped = dropped.map(|step| (format!("{}.", run.name_of(step)), round));
         self.seen.dropped.extend(dropped);
         answer
-    }
-
-    /// Whether an SDK with the earlier rules may have read a signal that was put back, which it does after a retry. A
-    /// fork does not get that signal, and takes another path.
-    pub(super) fn may_have_read_returned(&self) -> bool {
-        let run = &self.flow.bench.run;
-        let mut steps = (0..run.steps.len()).map(StepIndex::from_position);
-        self.rules.drops == Some(Sdk::Changing)
-            && run.round.0 > 1
-            && steps.any(|step| run.has_returned_signal(step))
     }
 
     /// Checks the last turn, and the counts of signals behind it.
