@@ -265,6 +265,32 @@ def test_an_undo_waits_for_its_body_and_gets_the_late_output(server: crane.testi
     assert seen == ["told", "undo machine"] and ended.undo and not ended.undo.failed
 
 
+@crane.step(undo=give_back)
+async def give_up(has_inner_step: bool) -> None:
+    """It ends when it is cancelled."""
+    gates["waits"].set()
+    await (asyncio.to_thread(work) if has_inner_step else asyncio.Future[str]())
+
+
+@pytest.mark.parametrize("is_inside", [False, True])
+def test_an_undo_waits_for_another_body_only_inside_its_step(server: crane.testing.Server, is_inside: bool):
+    async def program(ctx: crane.Flow):
+        await asyncio.gather(give_up(is_inside), *([] if is_inside else [ctx.call(work)]))
+
+    run = start(program)
+    gates["waits"].wait()
+    gates["begun"].wait()
+    run.cancel()
+    if is_inside:
+        eventually(lambda: not is_in_worker(run))
+        assert [len(ids) for host in hosts for ids in host.overdue.going_on().values()] == [2]
+        gates["work"].set()
+    server.client().wait(run)
+    assert seen == (["told", "undo None"] if is_inside else ["undo None"])
+    gates["work"].set()
+    eventually(lambda: "told" in seen)
+
+
 def is_in_worker(run: crane.sync.RunHandle[Any]) -> bool:
     return any(one.attempt.task["run_id"] == run.run_id for host in hosts for one in list(host.executions.values()))
 

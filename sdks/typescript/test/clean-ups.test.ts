@@ -76,6 +76,20 @@ describe('a clean-up', options, () => {
   })
 })
 
+describe('an undo does not wait for the body of another step', options, () => {
+  it('if its own has failed', async () => {
+    const stop = () => new Promise<string>((_, reject) => current().abortSignal.addEventListener('abort', reject))
+    const giveUp = step('giveUp', (_: Input) => (open('own begun'), stop()), { undo: release })
+    const other = step('other', acquire)
+    const handle = await start(() => Promise.all([giveUp({ id: 'own' }), other({ id: 'other' })]))
+    await Promise.all([passage('own begun'), passage('other begun')])
+    await handle.cancel()
+    await client.wait(handle)
+    assert.deepEqual([events.own, events.other], [['released undefined'], undefined])
+    open('other may end')
+  })
+})
+
 describe('an undo waits for the body of its step, and gets its output', options, () => {
   it('after a timeout', async () => {
     const handle = await start(() => book.options({ timeout: 1, retry: 1 })({ id: 'slow' }))

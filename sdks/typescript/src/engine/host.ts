@@ -152,8 +152,9 @@ export class Host implements Surroundings, Holder {
     if (this.isIdle) this.onIdle()
   }
 
-  /** Has the session stop naming a task that has ended, unless one of its steps still runs. */
+  /** Has the session stop naming a task that has ended, or tells it which of its steps still run. */
   letGo({ task, overdue }: Execution): void {
-    if (!overdue.isWorking) this.send({ type: 'returned', task: task.task })
+    if (overdue.isWorking) this.send({ type: 'goingOn', task: task.task, calls: overdue.goingOn })
+    else this.send({ type: 'returned', task: task.task })
   }
 }

@@ -1,7 +1,8 @@
 // Bodies that go on after a timeout, an interruption or the end of their task. Until they return, they keep their
 // places under caps, and their undos wait.
 //
-// The entries of a function name them. Once its task has ended, the session keeps naming that task instead.
+// The entries of a function name them. Once its task has ended, the session keeps naming that task, and reports them as
+// its progress.
 
 import type { Scope } from './scope.js'
 
@@ -9,7 +10,8 @@ import type { Scope } from './scope.js'
 export class Overdue {
   /** Whether it has had any, for which the node may keep places. */
   isUsed = false
-  readonly #scopes = new Set<Scope>()
+  /** Each with the id of its call, and those of the steps around it. */
+  readonly #scopes = new Map<Scope, string[]>()
   /** The ids of the calls whose bodies have returned an output that has not reached the node. */
   readonly #reporting: string[] = []
 
@@ -17,7 +19,12 @@ export class Overdue {
 
   /** The id of the call of each. */
   get ids(): string[] {
-    return [...this.#scopes].map(({ id }) => id!).concat(this.#reporting)
+    return [...this.#scopes.keys()].map(({ id }) => id!).concat(this.#reporting)
+  }
+
+  /** The ids of the calls whose bodies still run, and of the steps around them. */
+  get goingOn(): string[] {
+    return [...new Set([...this.#scopes.values()].flat())]
   }
 
   /** Whether any body still runs. */
@@ -33,7 +40,9 @@ export class Overdue {
   add(scope: Scope): void {
     if (scope.isOver || scope.isHalted || scope.open.size) return
     this.isUsed = true
-    this.#scopes.add(scope)
+    const ids: string[] = []
+    for (let it: Scope | undefined = scope; it?.id; it = it.call?.scope) ids.push(it.id)
+    this.#scopes.set(scope, ids)
   }
 
   /** Keeps naming a body whose late output is on its way, so that its undo does not begin without that. */

@@ -63,6 +63,8 @@ function handle(main: Session, command: Command, { lookUps, send }: SessionState
       return session.progress(command.task, command.item)
     case 'leave':
       return session.leave(command.task, command.isReleased, command.isWorking)
+    case 'goingOn':
+      return void session.ledger.goingOn.set(command.task, command.calls)
     case 'returned':
       return session.returned(command.task)
     case 'timeout':

@@ -36,8 +36,10 @@ export class Ledger {
   readonly #overdue = new Set<string>()
   /** Tasks of workflows whose steps may still run. They keep their permits on the server while requests name them. */
   readonly working = new Set<string>()
+  /** The calls that go on in each of those tasks, once it has ended. Only their undos have to wait. */
+  readonly goingOn = new Map<string, string[]>()
   /** The late outputs that are on their way. Undos wait for them while requests name their tasks. */
-  readonly reporting = new Set<{ task: string }>()
+  readonly reporting = new Set<{ task: string; call?: string }>()
   /** The HTTP headers of each request. Older nodes ignore a new header, but refuse a new member of the body. */
   readonly headers: Record<string, string>
 
@@ -74,7 +76,8 @@ export class Ledger {
     const named = [...this.held, ...this.#overdue, ...[...this.working].filter((task) => !this.held.has(task))]
     if ('closing' in members) this.reporting.clear()
     for (const { task } of this.reporting) if (!named.includes(task)) named.push(task)
-    for (const task of named) room -= task.length + 3
+    const goingOn = this.#reportGoingOn()
+    for (const text of [...named, ...goingOn]) room -= text.length + 3
     const take = (waiting: Map<string, string>, most = Infinity) => {
       const taken = new Map<string, string>()
       for (const [task, item] of waiting) {
@@ -88,13 +91,22 @@ export class Ledger {
       return taken
     }
     const results = take(this.results, hasResults ? this.#mostResults : 0)
-    const progress = [...take(this.progress).values()]
+    const progress = [...take(this.progress).values(), ...goingOn]
     const holding = JSON.stringify(named.filter((task) => !results.has(task) && !released.includes(task)))
     return {
       body: `${head},"holding":${holding},"results":[${[...results.values()]}],"progress":[${progress}]}`,
       results,
       released,
     }
+  }
+
+  /** The progress of the ended functions. Every request has it, since a run's next owner has to learn it too. */
+  #reportGoingOn(): string[] {
+    const ended = [...this.goingOn].filter(([task]) => this.working.has(task) && !this.held.has(task))
+    return ended.map(([task, calls]) => {
+      const late = [...this.reporting].flatMap((result) => (result.task === task && result.call) || [])
+      return JSON.stringify({ task, data: { going_on: [...calls, ...late] } })
+    })
   }
 
   /** Applies a response, and returns its tasks that are new. */

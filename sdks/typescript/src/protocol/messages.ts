@@ -129,6 +129,7 @@ export type Command =
   | ({ type: 'finish'; task: string } & Outcome)
   | { type: 'progress'; task: string; item: string }
   | { type: 'leave'; task: string; isReleased: boolean; isWorking?: boolean }
+  | { type: 'goingOn'; task: string; calls: string[] }
   | { type: 'returned'; task: string }
   | { type: 'timeout'; task: string }
   | ({ type: 'late' } & LateResult)

@@ -98,6 +98,7 @@ export class Session {
 
   /** Stops naming the task of a function that has ended, since none of its steps runs any more. */
   returned(task: string): void {
+    this.ledger.goingOn.delete(task)
     if (!this.ledger.working.delete(task)) return
     this.#reportAt = 0
     this.#wakeReporter.notify()

@@ -285,7 +285,7 @@ class Host:
     def interrupt(self, scope: Scope) -> None:
         """Cancels the task of a function or a body. A thread ends at its next call."""
         if scope.is_working and not (scope.call and scope.call.form.only_waits):
-            self.overdue.add(scope.attempt.task["task"], scope, scope.id)
+            self.overdue.add(scope.attempt.task["task"], scope, scope.id, _steps_around(scope))
         if scope.task:
             self._on_loop(scope.task.get_loop(), scope.task.cancel)
 
@@ -376,3 +376,11 @@ class Host:
 def _resolve(future: "asyncio.Future[None]") -> None:
     if not future.done():
         future.set_result(None)
+
+
+def _steps_around(scope: Scope) -> list[str]:
+    """The ids of the steps inside which this body runs."""
+    ids: list[str] = []
+    while scope.call and (scope := scope.call.scope).id:
+        ids.append(scope.id)
+    return ids

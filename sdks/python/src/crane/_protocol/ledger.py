@@ -1,6 +1,6 @@
 """What a worker holds and still has to report, and the requests that follow from it. No threads, no network."""
 
-from collections.abc import Collection, Mapping
+from collections.abc import Callable, Collection, Mapping
 from dataclasses import dataclass, replace
 from typing import Any
 
@@ -81,6 +81,8 @@ class Ledger:
         """Stopped tasks whose functions still run. They keep their permits on the server while requests name them."""
         self.working: Collection[str] = ()
         """Tasks of workflows whose steps still run. Requests name them to keep their permits. The host changes it."""
+        self.going_on: Callable[[], Mapping[str, list[str]]] = dict
+        """Returns the calls that go on in each of those tasks that has ended. Only their undos have to wait."""
         self.late: set[str] = set()
         """Stopped tasks whose late outputs are on their way. Requests name them, so that their undos wait for those."""
         self.results: dict[str, bytes] = {}
@@ -111,10 +113,13 @@ class Ledger:
         overdue = self._overdue | (set(self.working) - self.released) if self.working else self._overdue
         overdue = overdue | self.late if self.late else overdue
         named = self.held | overdue if overdue and "closing" not in members else self.held
+        going_on = self._report_going_on(named) if self.working else []
         if not (has_results and (self.results or self.progress)):
             members["holding"] = named
-            return Batch(encode_plain(members)[:-1] + b',"results":[],"progress":[]}', {}, frozenset(self.released))
+            body = b'%b,"results":[],"progress":[%b]}' % (encode_plain(members)[:-1], b",".join(going_on))
+            return Batch(body, {}, frozenset(self.released))
         room = _REQUEST_BYTES - len(encode(members)) - sum(map(len, named)) - 3 * len(named)
+        room -= sum(map(len, going_on)) + len(going_on)
         suspect = next((task for task in self._suspects if task in self.results), None)
         if suspect:
             results, progress = {suspect: self.results.pop(suspect)}, dict[str, bytes]()
@@ -122,8 +127,13 @@ class Ledger:
             results, room = _take(self.results, room, self._most_results)
             progress, _ = _take(self.progress, room)
         members["holding"] = named.difference(results)
-        parts = (encode(members)[:-1], b",".join(results.values()), b",".join(progress.values()))
+        parts = (encode(members)[:-1], b",".join(results.values()), b",".join([*progress.values(), *going_on]))
         return Batch(b'%b,"results":[%b],"progress":[%b]}' % parts, results, frozenset(self.released))
+
+    def _report_going_on(self, named: set[str]) -> list[bytes]:
+        """The progress of the ended functions. Every request has it, since a run's next owner has to learn it too."""
+        ended = ((task, ids) for task, ids in self.going_on().items() if task in named and task not in self.held)
+        return [encode_plain({"task": task, "data": {"going_on": ids}}) for task, ids in ended]
 
     def acknowledge(self, batch: Batch, response: dict[str, Any]) -> list[dict[str, Any]]:
         """Applies a response, and returns its tasks that are new."""

@@ -104,6 +104,7 @@ class Runner:
         self._host = Host(hosting, nodes, session, self, self._texts, threads) if hosting else None
         if self._host:
             ledger.working = self._host.overdue.tasks
+            ledger.going_on = self._host.overdue.going_on
 
     async def serve(
         self, stop: asyncio.Future[None], hurry: asyncio.Future[None], grace: float, is_quiet: bool
