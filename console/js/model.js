@@ -8,7 +8,19 @@ import { failedAddress, isRetrying, waitsForDoubt } from "./compat.js";
 /** Statuses of steps. */
 const STATUSES = ["failed", "running", "waiting", "cancelled", "pending", "completed", "skipped"];
 /** What steps are drawn as, the most urgent first. */
-const LOOKS = ["failed", "undo_failed", "running", "waiting", "cancelled", "pending", "undone", "completed", "skipped"];
+const LOOKS = [
+  "failed",
+  "undo_failed",
+  "clean_up_failed",
+  "running",
+  "waiting",
+  "cancelled",
+  "pending",
+  "undone",
+  "cleaned_up",
+  "completed",
+  "skipped",
+];
 
 const STATUS_AFTER = {
   step_started: "running",
@@ -148,12 +160,17 @@ export class Run {
     }
   }
 
+  /** Whether the run has done its work, so that its undos are only clean-ups. */
+  get onlyCleansUp() {
+    return this.view.status === "completed" || (!hasEnded(this.view) && this.wrapper?.status === "completed");
+  }
+
   /** Notes in `undoing` how the undo of a step has ended. After a retry, the node no longer counts earlier undos. */
   #nameUndos() {
     for (const step of this.steps) {
       const hasFailed = this.view.undo?.failed && this.byId.get(`${step.id}:undo`)?.status === "failed";
-      if (step.undone) step.undoing = "undone";
-      else if (hasFailed) step.undoing = "undo_failed";
+      if (step.undone) step.undoing = this.onlyCleansUp ? "cleaned_up" : "undone";
+      else if (hasFailed) step.undoing = this.onlyCleansUp ? "clean_up_failed" : "undo_failed";
     }
   }
 

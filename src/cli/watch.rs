@@ -269,6 +269,14 @@ pub(super) fn state(run: &Run) -> String {
     format!("{}{}", names::status(run), state_details(run))
 }
 
+/// The word for a step of this run whose undo has completed. After a success, nothing was taken back.
+pub(super) fn undone(run: &Run) -> &'static str {
+    match run.only_cleans_up() {
+        true => "cleaned up",
+        false => "undone",
+    }
+}
+
 /// What [`state`] adds to the status.
 pub(super) fn state_details(run: &Run) -> String {
     let pending = match run.keeps_undos_back() {
@@ -276,14 +284,11 @@ pub(super) fn state_details(run: &Run) -> String {
         false if run.is_cleaning_up() => "to clean up",
         false => "to undo",
     };
-    let (completed, failed) = match run.status() == RunStatus::Completed || run.is_cleaning_up() {
-        true => ("cleaned up", "not cleaned up"),
-        false => ("undone", "not undone"),
-    };
+    let (completed, failed) = (undone(run), format!("not {}", undone(run)));
     let undos = run.undo_counts().into_iter().flat_map(|undos| {
         [
             (undos.completed, completed),
-            (undos.failed, failed),
+            (undos.failed, failed.as_str()),
             (undos.pending, pending),
         ]
     });

@@ -16,6 +16,8 @@ export const SIGNS = {
   cancelled: "■",
   undone: "↶",
   undo_failed: "!",
+  cleaned_up: "✓",
+  clean_up_failed: "!",
 };
 
 export const sign = (status) => h("span.sign", { "data-status": status, "aria-hidden": "true" }, SIGNS[status]);

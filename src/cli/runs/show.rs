@@ -192,7 +192,10 @@ fn undos(run: &Run) -> [(&'static str, String); 2] {
     let undone = watch::steps(run).filter(|step| run.is_undone(*step) && !overtaken.contains(step));
     [
         ("undo", waiting.unwrap_or_default()),
-        ("undone", watch::names(run, undone).unwrap_or_default()),
+        (
+            watch::undone(run),
+            watch::names(run, undone).unwrap_or_default(),
+        ),
     ]
 }
 
@@ -407,7 +410,10 @@ fn step_table(run: &Run, all: bool) -> (Table, Vec<StepIndex>) {
                 .map_or_else(String::new, |tool| one_line(tool.as_str(), CELL_CHARS)),
             match state.status {
                 _ if run.is_undone(index) && !run.overtaken_steps().contains(&index) => {
-                    COLORS.warn("undone")
+                    match run.only_cleans_up() {
+                        true => format!("{}, cleaned up", COLORS.step(state.status)),
+                        false => COLORS.warn("undone"),
+                    }
                 }
                 _ if run.doubt(index).is_some() => COLORS.warn("in doubt"),
                 _ if run.has_returned_signal(index) => COLORS.dim("signal returned"),

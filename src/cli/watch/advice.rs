@@ -19,16 +19,18 @@ const INPUT_CHARS: usize = 200;
 
 /// Prints what to do about the undos of an ended run that have failed or are kept back.
 pub(super) fn print_undos_left(run: &Run, option: &str) {
-    let id = run.id;
+    let (id, undone) = (run.id, super::undone(run));
     if run.has_undos_left() && run.outcomes_checked().is_some() {
-        output::note("Not all steps were undone, but the run is marked as checked.");
+        output::note(&format!(
+            "Not all steps were {undone}, but the run is marked as checked."
+        ));
     } else if run.keeps_undos_back() && run.has_undos_left() {
         output::note(&format!(
             "warning: the undos are kept back, since a call was in doubt; when you know its outcome: crane runs undo {id}{option}"
         ));
     } else if has_failed_undos(run) {
         output::note(&format!(
-            "warning: not all steps were undone; to try again: crane runs undo {id}{option}"
+            "warning: not all steps were {undone}; to try again: crane runs undo {id}{option}"
         ));
         for step in run
             .overtaken_steps()

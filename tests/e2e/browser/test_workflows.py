@@ -12,7 +12,7 @@ from kit.browser import Browser
 @pytest.fixture(scope="module")
 def agency() -> Iterator[Node]:
     with Node() as node, start_worker(node, Path(__file__).with_name("trips_worker.py")) as worker:
-        for name in ("trip", "tour", "reminded", "stay"):
+        for name in ("trip", "tour", "reminded", "stay", "visit"):
             wait_for_tool(node, name, worker)
         yield node
 
@@ -132,3 +132,20 @@ def shows_how_each_undo_has_ended(browser: Browser) -> None:
         browser.see("#side h2", step)
         assert browser.each("#side h2 ~ .badge", "lastChild.data") == [ending]
     browser.see("#side .callout", "the hotel takes no cancellations")
+
+
+def test_a_completed_run_has_cleaned_up_and_undone_nothing(browser: Browser, agency: Node) -> None:
+    run = start(agency, "visit")
+    agency.until(run, "completed")
+    shown = agency.crane("runs", "show", run)
+    assert "cleaned up visit.view.1" in shown.stdout and "completed, cleaned up" in shown.stdout
+    assert "not all steps were cleaned up" in shown.stderr and "undone" not in shown.stdout + shown.stderr
+
+    browser.open(f"{agency.url}/#/")
+    browser.see(".ended li", "1 step not cleaned up")
+    browser.open(f"{agency.url}/#/runs/{run}")
+    browser.see(".callout", "1 step cleaned up")
+    browser.see("#graph [data-key='visit.view.1'] text", "cleaned up")
+    assert browser.each("#graph .box", "dataset.status") == ["cleaned_up", "clean_up_failed"]
+    assert "undone" not in browser.text()
+    agency.crane("runs", "mark-checked", run)

@@ -52,12 +52,23 @@ def book(room: str) -> None:
     pass
 
 
+@crane.step(clean_up=give_back)
+def view(room: str) -> None:
+    pass
+
+
 @worker.workflow
 def stay() -> str:
     search("hotel")
     book("garage")
     book("suite")
     return mail("Grace")
+
+
+@worker.workflow
+def visit() -> None:
+    for room in ("garage", "suite"):
+        view(room)
 
 
 worker.run()

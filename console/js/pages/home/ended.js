@@ -68,8 +68,9 @@ async function failures(signal) {
 function rows({ items, next }, filter, checked) {
   /** @param {any} run */
   const row = (run) => {
+    const undone = run.status === "completed" ? "cleaned up" : "undone";
     const undos = line(
-      run.undo?.failed && `${count(run.undo.failed, "step")} not undone`,
+      run.undo?.failed && `${count(run.undo.failed, "step")} not ${undone}`,
       run.undos_kept_back && "undos kept back",
     );
     const mayCheck = checked && may("operate") && hasEnded(run);

@@ -69,18 +69,25 @@ export function undos(run, reopened) {
   if (view.undos_kept_back) return keptBack(view, repeat);
   if (!view.undo) return null;
   const { completed, failed, pending } = view.undo;
+  const [undo, undone, undos] = run.onlyCleansUp
+    ? ["clean up", "cleaned up", "clean-ups"]
+    : ["undo", "undone", "undos"];
   const failures = run.steps.filter((step) => isUndo(step) && step.status === "failed").slice(0, 3);
   const why = ({ id, error }) =>
     h("p", {}, h("a", { href: here({ step: id }) }, run.nameOf(id)), `: ${cut(error ?? "", 200)}`);
   return h(
     ".callout.row.spread",
-    { "data-status": failed ? "failed" : "waiting" },
+    { "data-status": failed ? "failed" : run.onlyCleansUp && !pending ? "completed" : "waiting" },
     h(
       "div",
       {},
-      line(`${count(completed, "step")} undone`, failed && `${failed} not undone`, pending && `${pending} to undo`),
+      line(
+        `${count(completed, "step")} ${undone}`,
+        failed && `${failed} not ${undone}`,
+        pending && `${pending} to ${undo}`,
+      ),
       failures.map(why),
     ),
-    failed > 0 && hasEnded(view) && may("operate") && button("Repeat failed undos", repeat),
+    failed > 0 && hasEnded(view) && may("operate") && button(`Repeat failed ${undos}`, repeat),
   );
 }

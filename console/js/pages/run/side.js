@@ -150,8 +150,12 @@ function stepFacts(step, parent, run, child, failure) {
       h("a.button.quiet", { href: here({ step: "-" }) }, "Overview"),
     ),
     step.error && excerpt(step.error, (text) => h("p.callout", { "data-status": "failed" }, text)),
-    undoing === "undo_failed" &&
-      h("p.callout", { "data-status": "failed" }, `The undo has failed: ${cut(undo.error ?? "", 400)}`),
+    undoing?.endsWith("_failed") &&
+      h(
+        "p.callout",
+        { "data-status": "failed" },
+        `The ${run.onlyCleansUp ? "clean-up" : "undo"} has failed: ${cut(undo.error ?? "", 400)}`,
+      ),
     failure,
     isCode(step) &&
       step.status === "waiting" &&
