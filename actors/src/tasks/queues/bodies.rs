@@ -7,11 +7,11 @@ use std::sync::Arc;
 
 use crane_core::event::TaskLease;
 use crane_core::{RunId, Timestamp, limits};
-use serde::Deserialize;
 
 use super::body::{AwaitedBody, Body};
 use super::{TaskQueues, TaskUpdate};
-use crate::tasks::messages::{SessionId, WorkerUpdate};
+use crate::codec::going_on;
+use crate::tasks::messages::{SessionId, TaskToken, WorkerUpdate};
 use crate::tasks::token::TaskId;
 
 /// A task that a living worker lists, although its attempt has ended.
@@ -22,13 +22,6 @@ struct Listing<'a> {
     is_outdated: bool,
     /// The local calls of a function that go on; `None` if any may.
     calls: Option<&'a [Arc<str>]>,
-}
-
-/// What a worker reports as the progress of a function whose task has ended.
-#[derive(Deserialize)]
-struct GoingOn {
-    /// The ids of the local calls that go on. They only become fewer, so an old report does no harm.
-    going_on: Vec<Arc<str>>,
 }
 
 impl Listing<'_> {
@@ -65,14 +58,14 @@ impl TaskQueues {
 
     /// Notes which local calls go on in the ended tasks that a worker lists, so that no undo waits for the others.
     pub(super) fn note_going_on(&mut self, update: &WorkerUpdate) {
-        for (token, data) in &update.progress {
-            if let Some(task) = TaskId::of(token).filter(|task| self.task(*task).is_none())
+        let has_ended =
+            |token: &TaskToken| TaskId::of(token).is_some_and(|it| self.task(it).is_none());
+        for (token, going_on) in going_on::unpack(update, has_ended) {
+            if let Some(task) = TaskId::of(token)
                 && let Some(session) = self.sessions.get_mut(&update.session)
                 && (session.tasks.lingering.contains(&task) || session.stops.contains_key(token))
-                && data.size() <= limits::PROGRESS_BYTES
-                && let Ok(GoingOn { going_on }) = serde_json::from_str(data.as_str())
             {
-                session.tasks.going_on.insert(task, going_on);
+                session.tasks.going_on.insert(task, going_on.calls);
             }
         }
     }
