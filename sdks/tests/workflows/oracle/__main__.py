@@ -35,6 +35,7 @@ def search(comparison: Comparison, programs: dict[int, Node], modes: list[str]) 
         for seed, confirmed in zip(first, comparison.confirm(list(first.values()), mode), strict=True):
             if confirmed:
                 found[seed] = confirmed
+                print(f"differs: seed {seed}, {mode}: {confirmed.difference}")
             else:
                 print(f"not counted, since it did not recur: seed {seed}, {mode}: {first[seed].difference}")
     return found

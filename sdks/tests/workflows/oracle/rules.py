@@ -72,10 +72,9 @@ class Rules:
         self._local_timer_starts_anew(returned)
         self._replay_may_repeat_started_step(bodies)
         for call in [call for call in self.calls.values() if call.is_overdue]:
-            call.fate, call.was_lost = "unanswered", True
+            call.fate = "unanswered"
             self.clock.clear(call.place)
         for call in bodies:
-            call.was_lost = True
             if call.is_awaited and not call.node["pays"]:
                 call.is_new = call.is_unsure = True
                 self._begin(call)
@@ -298,22 +297,8 @@ class Rules:
         """A run ends after its undos, and an undo begins after its step's body. Other bodies may outlive the run."""
         if function.place == function.run.place:
             due, _ = self.undos(function.run)
-            waits = any(self.calls[place].is_overdue for place in due)
-            function.is_undoing = waits or self._undo_may_wait_for_neighbors(function.run)
+            function.is_undoing = any(self.calls[place].is_overdue for place in due)
         return function.is_undoing
-
-    def _undo_may_wait_for_neighbors(self, run: Run) -> bool:
-        """The undo of a body that gave neither an answer nor a late output may wait for all bodies of its function.
-
-        This is a limit, which docs/effects-reference.md names: a worker holds those bodies as one task. The referee
-        accepts an early end only of a cancelled run, after which no code goes on.
-        """
-        steps = [self.calls[place] for place in self.undos(run)[1]]
-        silent = [call for call in steps if call.was_lost or call.fate == "failed"]
-        may_wait = any(other.is_overdue for call in silent for other in call.function.calls)
-        if may_wait and not (run.is_cancelled and self.functions[run.place].stopped):
-            raise Undecided("an undo may wait for another body of its function")
-        return may_wait
 
     # The exchange with the interpreter.
 

@@ -95,8 +95,6 @@ class Call:
     """Whether Crane may or may not have begun it at this point of the move."""
     is_interrupted: bool = False
     """Whether the call has ended before its body."""
-    was_lost: bool = False
-    """Whether a kill has taken one of its bodies."""
     fate: Literal["", "completed", "failed", "unanswered"] = ""
     """How the body of a step has ended."""
     unread: Signal | None = None

@@ -134,12 +134,12 @@ def test_dropped_step_is_interrupted_and_only_its_undo_waits_for_its_body(plain:
     assert ended(interruptible=True, clean_up=True) == (5, "completed", ("2",))
 
 
-def test_undo_may_wait_for_other_body_only_if_its_own_gives_no_output(plain: Plain):
+def test_undo_waits_for_no_other_body_even_if_its_own_fails(plain: Plain):
     def ended_at(fails: bool) -> int:
         rivals = step(9, interruptible=True), step(3, interruptible=True, undo=True, fails=fails)
         return ends(plain.trace(program(race(plain.language, *rivals), events=[cancel_run(1)])))[ROOT][0]
 
-    assert (ended_at(fails=False), ended_at(fails=True)) == (3, 9)
+    assert (ended_at(fails=False), ended_at(fails=True)) == (3, 3)
 
 
 def test_step_that_nothing_drops_is_not_interrupted(plain: Plain):
