@@ -24,11 +24,11 @@ pub(in crate::run) struct EndOrder {
 /// Which of the hidden ends a function gets.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(in crate::run) enum Reveal {
-    /// Those that are next in order.
+    /// The ends that are next in the source's order.
     Due,
-    /// Those before the first call that goes on without the function.
+    /// The ends before the first call that goes on without the function.
     UpToOpenCall,
-    /// All of them, and each further one as soon as it comes.
+    /// All ends, and each further one as soon as it comes.
     All,
 }
 
@@ -61,7 +61,7 @@ impl EndOrder {
         }
     }
 
-    /// The same for a call that the source did not see end. Such calls follow all others, in the order of their ends.
+    /// The position of an end that the source did not see; `None` while it is hidden. Such ends follow all others.
     pub(in crate::run) fn position_of_unlisted(&self, ended: Seq) -> Option<Seq> {
         let is_shown = !self.is_strict() || self.shown == self.ids.len();
         is_shown.then_some(Seq(ended.0 + self.ids.len() as u64))
