@@ -105,7 +105,8 @@ impl TaskQueues {
 
     fn listings(&self, now: Timestamp) -> impl Iterator<Item = Listing<'_>> {
         let sessions = self.sessions.iter();
-        let living = sessions.filter(move |(id, session)| !self.is_gone(id, session.lease, now));
+        // A closed connection proves nothing, since a proxy may have restarted while the body goes on.
+        let living = sessions.filter(move |(id, it)| !self.has_lost_lease(id, it.lease, now));
         living.flat_map(move |(id, session)| {
             let stopped = session.stops.keys().filter_map(|token| TaskId::of(token));
             let ended = (stopped.chain(session.tasks.lingering.iter().copied()))

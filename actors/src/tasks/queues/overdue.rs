@@ -127,12 +127,21 @@ impl TaskQueues {
         }
     }
 
-    /// Whether a session has lost its lease.
-    pub(super) fn is_gone(&self, id: &SessionId, lease: Duration, now: Timestamp) -> bool {
+    /// Whether a session is probably dead: it has lost its lease, or has stayed away since its connection was closed.
+    fn is_gone(&self, id: &SessionId, lease: Duration, now: Timestamp) -> bool {
+        let stays_away = self.sessions.get(id).is_some_and(|session| {
+            let seen_at = session.seen_at.max(self.awake_since);
+            let is_long_ago =
+                |cut: Timestamp| now.since(cut.max(seen_at)) >= limits::SHORTEST_LEASE;
+            session.last_poll.cut_at.is_some_and(is_long_ago)
+        });
+        stays_away || self.has_lost_lease(id, lease, now)
+    }
+
+    /// Whether a session has been silent for its whole lease, or was dismissed.
+    pub(super) fn has_lost_lease(&self, id: &SessionId, lease: Duration, now: Timestamp) -> bool {
         self.sessions.get(id).is_none_or(|session| {
-            let silence = now.since(session.seen_at.max(self.awake_since));
-            let is_cut = |at| now.since(at).min(silence) >= limits::SHORTEST_LEASE;
-            silence >= lease + session.delay() || session.last_poll.cut_at.is_some_and(is_cut)
+            now.since(session.seen_at.max(self.awake_since)) >= lease + session.delay()
         }) || self.is_dismissed(id, now)
     }
 }

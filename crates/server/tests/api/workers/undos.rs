@@ -154,6 +154,18 @@ async fn after_a_crash_an_undo_waits_a_lease_for_the_list_of_a_worker_that_is_no
 }
 
 #[tokio::test(start_paused = true)]
+async fn an_undo_waits_the_whole_lease_after_the_connection_was_closed() {
+    let shop = Shop::open(json!({ "idempotent": true })).await;
+    let (run, task) = shop.cancel_held_step().await;
+    shop.hold_for(&task, 1).await;
+    let (poll, begun) = (shop.question(json!({ "holding": [task] })), Instant::now());
+    let cut = tokio::time::timeout(Duration::from_millis(10), poll);
+    cut.await.unwrap_err();
+    shop.until(&run, "step_undoing").await;
+    assert_eq!(begun.elapsed().as_secs(), limits::TASK_LEASE.as_secs());
+}
+
+#[tokio::test(start_paused = true)]
 async fn an_undo_does_not_wait_for_a_dismissed_worker() {
     for (session, undos) in [("s", [1, 0, 0]), ("another", [0, 0, 1])] {
         let shop = Shop::of_workflow(json!({})).await;
