@@ -15,7 +15,7 @@
 //! ```text
 //!   readers           view
 //!   features          agent  budget  calls  child  fork  retry  undo  waits  workflow
-//!   shared features   approvals  doubts  replays  rewinds  threads
+//!   shared features   approvals  doubts  effects  replays  rewinds  threads
 //!   kernel            machine  state  graph  values
 //! ```
 //!
@@ -29,6 +29,7 @@ mod budget;
 mod calls;
 mod child;
 mod doubts;
+mod effects;
 mod fork;
 pub mod graph;
 mod machine;
@@ -65,6 +66,8 @@ pub use doubts::{Doubt, LateResult, OutcomeCheck, RunningBodies};
 pub(crate) use doubts::{Execution, LookUpNumber};
 #[doc(hidden)]
 pub use doubts::{Precondition, Uncertainty};
+#[doc(hidden)]
+pub use effects::{Awaiting, Doubted, Earlier, EffectState, Occasion, Ruling, Safeguard, may_begin};
 pub use fork::{ChildRecord, Forgotten, Inheritance, Preview, Unsettled};
 pub use machine::check::FoldError;
 pub(crate) use machine::messages::child::{CallerWait, EndDetail, Order, Report, ReportedEnd};

@@ -10,7 +10,14 @@ use super::circles::{Modules, imports, read};
 /// The modules of `run` that all features may use.
 const MACHINE: [&str; 4] = ["graph", "machine", "state", "values"];
 /// The features that all other features may use.
-const SHARED: [&str; 5] = ["approvals", "doubts", "replays", "rewinds", "threads"];
+const SHARED: [&str; 6] = [
+    "approvals",
+    "doubts",
+    "effects",
+    "replays",
+    "rewinds",
+    "threads",
+];
 /// The module of `run` that reads all features. Every other one is a feature.
 const VIEW: &str = "view";
 

@@ -10,8 +10,7 @@ use std::collections::BTreeSet;
 use crate::event::Guard;
 use crate::ids::StepIndex;
 use crate::plan::{Delivery, Step};
-use crate::run::{Run, StepStatus};
-use crate::tool::{ErrorKind, ToolError};
+use crate::run::{Doubted, EffectState, Run, StepStatus};
 use crate::warning::WarningKind;
 
 impl Run {
@@ -51,16 +50,8 @@ impl Run {
 
     /// Whether the step is an at-most-once call that has raised something other than `Permanent` or `NoEffect`.
     pub fn may_have_had_effect(&self, step: StepIndex) -> bool {
-        let allows_effect =
-            |error: &ToolError| error.kind == ErrorKind::Transient && !error.had_no_effect();
-        let failed = self
-            .step(step)
-            .filter(|state| state.status == StepStatus::Failed);
-        failed
-            .and_then(|state| state.error.as_ref())
-            .is_some_and(allows_effect)
+        self.effect_state(step) == EffectState::InDoubt(Doubted::Raised)
             && self.is_call_at_most_once(step)
-            && self.settlement(step).is_none()
             && self.mode().has_effects()
     }
 

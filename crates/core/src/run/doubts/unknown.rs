@@ -13,9 +13,8 @@ use serde::{Deserialize, Serialize};
 
 use crate::ids::{Attempt, StepIndex};
 use crate::plan::{Delivery, Step};
-use crate::run::{Run, StepState, StepStatus};
+use crate::run::{Doubted, EffectState, Run, Safeguard, StepState, StepStatus};
 use crate::time::Timestamp;
-use crate::tool::ErrorKind;
 
 /// The record that a person has checked all unknown outcomes of an ended run. It is stored as JSON.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -43,16 +42,8 @@ impl Run {
     /// it has failed with `outcome_unknown`. Unlike [`Self::unknown_outcomes`], this includes the calls inside of
     /// completed steps.
     pub fn is_outcome_unknown(&self, step: StepIndex) -> bool {
-        self.step(step)
-            .is_some_and(|state| state.has_ended_unanswered() && self.must_not_repeat(step, state))
-    }
-
-    /// Whether the step is a call that is at most once, or whose own error says that its outcome is unknown.
-    fn must_not_repeat(&self, step: StepIndex, state: &StepState) -> bool {
-        let kind = state.error.as_ref().map(|error| error.kind);
-        self.definition(step).is_some_and(Step::is_call)
-            && (kind == Some(ErrorKind::OutcomeUnknown)
-                || self.delivery(step) == Delivery::AtMostOnce)
+        self.effect_state(step) == EffectState::InDoubt(Doubted::Unanswered)
+            && self.safeguard(step) >= Safeguard::AtMostOnce
     }
 
     /// All steps for which [`Self::is_outcome_unknown`] holds, and in a reader's copy those whose settlement a late
@@ -97,12 +88,10 @@ impl Run {
     /// Whether an undo has settled the unknown outcome of this at-most-once call. Only a call without an answer is
     /// undone although it has not completed.
     fn was_undone_unanswered(&self, step: StepIndex) -> bool {
-        let has_failed =
-            |state: &StepState| matches!(state.status, StepStatus::Failed | StepStatus::Cancelled);
-        self.is_undone(step)
-            && self
-                .step(step)
-                .is_some_and(|state| has_failed(state) && self.must_not_repeat(step, state))
+        let status = self.status_of(step);
+        self.effect_state(step) == EffectState::Undone
+            && matches!(status, Some(StepStatus::Failed | StepStatus::Cancelled))
+            && self.safeguard(step) >= Safeguard::AtMostOnce
     }
 
     /// The attempts of an at-most-once call for which a worker may still report a result. These are:

@@ -102,13 +102,6 @@ impl Run {
         running.map_or(Ok(events), |step| refuse(self.still_running_message(*step)))
     }
 
-    /// The step whose undo has taken a call back: the call itself, or one in which it was made.
-    fn undone_with(&self, call: StepIndex) -> Option<StepIndex> {
-        self.outward_steps(call)
-            .flat_map(|step| self.callers(step).chain([step]))
-            .find(|step| self.facts.undos.undone.contains(step))
-    }
-
     /// Checks a retry against the results that came after the end of their attempts. Only a read-only copy of the run
     /// has those.
     ///

@@ -1,0 +1,21 @@
+//! One rule for effects: a call that has begun is done, not done or in doubt, whatever becomes of its caller or its run.
+//!
+//! Suppose that a payment gets no answer. Its function may call it again, a person may retry or fork its run, and the
+//! run may want to refund it. Each of them asks the same two questions: what has become of the payment, and may I begin?
+//!
+//! | file | holds |
+//! |---|---|
+//! | [`state`] | what has become of a call: its [`EffectState`] |
+//! | [`transitions`] | how that state can change |
+//! | [`guard`] | whether a call or an undo may begin, given the state of an earlier call: [`may_begin`] |
+//!
+//! The lists that users see, such as `calls_in_doubt`, `unknown_outcomes` and `possible_effects`, are views of the state.
+//! `doubts.rs` follows a call in doubt until a look-up or a person settles it.
+
+mod guard;
+mod state;
+#[cfg(test)]
+pub(super) mod transitions;
+
+pub use guard::{Awaiting, Earlier, Occasion, Ruling, Safeguard, may_begin};
+pub use state::{Doubted, EffectState};

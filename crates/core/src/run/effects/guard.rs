@@ -1,0 +1,146 @@
+//! The one function that says whether a call or an undo may begin, given what has become of an earlier call.
+//!
+//! It is a pure table. Whoever is about to begin something finds the earlier call, asks here, and carries out the
+//! ruling. `run/tests/bank.rs` checks the table against a model of a bank.
+
+use super::state::{Doubted, EffectState};
+
+/// What keeps a call from having its effect twice, from the weakest to the strongest.
+#[doc(hidden)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
+pub enum Safeguard {
+    /// Nothing: it is safe to repeat, as far as Crane knows.
+    None,
+    /// It has read its `reference`, so its service may know its attempts as one call, but would not know another call.
+    Reference,
+    /// It is at most once.
+    AtMostOnce,
+    /// It is at most once, and stays open while it is in doubt.
+    Reconcile,
+}
+
+/// The call that may have had the effect already.
+#[doc(hidden)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+pub struct Earlier {
+    /// What has become of it.
+    pub state: EffectState,
+    /// What protects it.
+    pub safeguard: Safeguard,
+}
+
+/// What a function has done about its earlier call, when it makes an equal one.
+#[doc(hidden)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+pub enum Awaiting {
+    /// It has not dropped the call, and has not blocked while the call was running. It wants both.
+    Both,
+    /// It has not dropped the call, but has blocked since that began. It may have stopped waiting for it.
+    Unclear,
+    /// It has dropped the call, whose outcome is still to be had.
+    Dropped,
+    /// It has dropped the call, but another caller has read the outcome, or the call ended more than an hour ago.
+    Forgotten,
+}
+
+/// What is about to begin, and what that has to do with the earlier call.
+#[doc(hidden)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+pub enum Occasion {
+    /// A function makes a new call with the same target, whatever its arguments are.
+    SameTarget,
+    /// A function makes a new call with the same caller, target, label and arguments.
+    EqualCall(Awaiting),
+    /// A function calls a workflow, an agent or a plan again after a drop or an error. The earlier call is inside.
+    EqualCallAround,
+    /// A later turn of a thread makes a call with the same target and arguments.
+    LaterTurn,
+    /// A retry of the run would make the call again.
+    Retry {
+        /// Whether the user wants to be asked about calls that have raised an error, too.
+        is_guarded: bool,
+    },
+    /// A fork would make the call again.
+    Fork {
+        /// Whether the user wants to be asked about calls that have raised an error, too.
+        is_guarded: bool,
+    },
+    /// The run would undo the call.
+    Undo,
+}
+
+/// What is to be done about the new call or the undo.
+#[doc(hidden)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+pub enum Ruling {
+    /// It begins.
+    Begin,
+    /// It begins, with the warning `repeated_effect`.
+    Warn,
+    /// It is not made, and gets the outcome of the earlier call.
+    Join,
+    /// It waits until the earlier call is settled, and is then ruled on again.
+    Wait,
+    /// It begins only on a person's order.
+    Ask,
+    /// It fails with an unknown outcome.
+    Raise,
+    /// It is left out, since there is nothing to undo.
+    Skip,
+}
+
+/// Whether a call or an undo may begin.
+#[doc(hidden)]
+pub fn may_begin(occasion: Occasion, earlier: Earlier) -> Ruling {
+    let Earlier { state, safeguard } = earlier;
+    let is_once = safeguard >= Safeguard::AtMostOnce;
+    let reconciles = safeguard == Safeguard::Reconcile;
+    match occasion {
+        Occasion::Undo => undo(earlier),
+        _ if !state.stands() || safeguard == Safeguard::None => Ruling::Begin,
+
+        Occasion::EqualCall(awaiting) => equal_call(awaiting, earlier),
+        _ if !is_once => Ruling::Begin,
+
+        Occasion::SameTarget if state == EffectState::InDoubt(Doubted::Unanswered) => Ruling::Ask,
+        Occasion::SameTarget => Ruling::Begin,
+
+        Occasion::EqualCallAround if reconciles => Ruling::Ask,
+        Occasion::EqualCallAround => Ruling::Warn,
+
+        Occasion::LaterTurn if reconciles && state.is_in_doubt() => Ruling::Raise,
+        Occasion::LaterTurn => Ruling::Begin,
+
+        Occasion::Retry { is_guarded } | Occasion::Fork { is_guarded } => match state {
+            EffectState::InDoubt(Doubted::Raised) if !is_guarded => Ruling::Warn,
+            _ => Ruling::Ask,
+        },
+    }
+}
+
+/// The ruling on a call that equals an earlier one, which stands and has some safeguard. The first arm that fits counts.
+fn equal_call(awaiting: Awaiting, earlier: Earlier) -> Ruling {
+    use Awaiting::{Both, Dropped, Forgotten, Unclear};
+    use EffectState::{InDoubt, Running};
+
+    match (awaiting, earlier.state) {
+        (Dropped, _) if earlier.safeguard >= Safeguard::AtMostOnce => Ruling::Join,
+        (_, InDoubt(Doubted::Open)) if earlier.safeguard == Safeguard::Reconcile => Ruling::Wait,
+        (Dropped | Forgotten, _) | (_, InDoubt(_)) | (Unclear, Running) => Ruling::Warn,
+        // An equal call beside a running one, or after its result, is a call of its own, like the items of a list.
+        (Both | Unclear, _) => Ruling::Begin,
+    }
+}
+
+/// The ruling on the undo of a call.
+fn undo(earlier: Earlier) -> Ruling {
+    match earlier.state {
+        EffectState::Done => Ruling::Begin,
+        EffectState::NotBegun | EffectState::NotDone | EffectState::Undone => Ruling::Skip,
+        EffectState::Running => Ruling::Wait,
+        EffectState::InDoubt(_) if earlier.safeguard == Safeguard::Reconcile => Ruling::Wait,
+        // Nothing would ever settle these. An error is taken at its word, and silence for a success.
+        EffectState::InDoubt(Doubted::Raised) => Ruling::Skip,
+        EffectState::InDoubt(_) => Ruling::Begin,
+    }
+}

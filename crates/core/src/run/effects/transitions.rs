@@ -1,0 +1,68 @@
+//! The transition table of a call's effect: every way in which its state can change.
+//!
+//! The state is derived from the call's step, so the machine never consults this table. The tests do. They follow every
+//! call of every journal through it, and `run/tests/bank.rs` builds its model from it.
+
+use super::state::{Doubted, EffectState};
+
+/// Something that happens to a call.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, strum::VariantArray)]
+pub(in crate::run) enum Change {
+    /// Its first attempt begins.
+    Begin,
+    /// Its attempt returns a result.
+    Return,
+    /// Its attempt ends in a way that rules out an effect, as with `Permanent`, and no other attempt follows.
+    Decline,
+    /// It has `reconcile`, and its attempt ends in any other way.
+    Doubt,
+    /// It has no `reconcile`, and raises an ordinary error.
+    Raise,
+    /// It has no `reconcile` and gets no answer, or a cancel or a timeout around it cuts it off.
+    CutOff,
+    /// A look-up, a person or its own late result shows that it had its effect.
+    SettleAsDone,
+    /// A look-up or a person says that it had none.
+    SettleAsNotDone,
+    /// It reports a success after it was settled as not done.
+    Contradict,
+    /// Its undo, or that of a step around it, completes.
+    Undo,
+    /// It is to be made again: as another attempt after a settlement, or in a retry of its run.
+    Repeat,
+}
+
+impl EffectState {
+    /// The state after a change; `None` if that cannot happen in this state. A drop is no change: it ends the caller's
+    /// wait, and the call goes on.
+    pub(in crate::run) fn after(self, change: Change) -> Option<Self> {
+        use Change::{
+            Begin, Contradict, CutOff, Decline, Doubt, Raise, Repeat, Return, SettleAsDone,
+            SettleAsNotDone, Undo,
+        };
+        use Doubted::{Contradicted, Open, Raised, Unanswered};
+        use EffectState::{Done, InDoubt, NotBegun, NotDone, Running, Undone};
+
+        Some(match (self, change) {
+            (NotBegun, Begin) => Running,
+
+            (Running, Return) => Done,
+            (Running, Decline) => NotDone,
+            (Running, Doubt) => InDoubt(Open),
+            (Running, Raise) => InDoubt(Raised),
+            (Running | InDoubt(Open), CutOff) => InDoubt(Unanswered),
+
+            (InDoubt(_), SettleAsDone) => Done,
+            (InDoubt(_), SettleAsNotDone) => NotDone,
+            (NotDone, Contradict) => InDoubt(Contradicted),
+
+            (Done | InDoubt(Unanswered | Contradicted), Undo) => Undone,
+            // A call that stays open is settled first.
+            (Done | NotDone | Undone | InDoubt(Unanswered | Raised | Contradicted), Repeat) => {
+                NotBegun
+            }
+
+            _ => return None,
+        })
+    }
+}
