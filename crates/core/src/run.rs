@@ -65,7 +65,7 @@ pub use calls::recover::resume;
 pub use doubts::{Doubt, LateResult, OutcomeCheck, RunningBodies};
 pub(crate) use doubts::{Execution, LookUpNumber};
 #[doc(hidden)]
-pub use doubts::{Precondition, Uncertainty};
+pub use doubts::{Precondition, Uncertainty, look_up_pause};
 #[doc(hidden)]
 pub use effects::{Awaiting, Doubted, Earlier, EffectState, Occasion, Ruling, Safeguard, may_begin};
 pub use fork::{ChildRecord, Forgotten, Inheritance, Preview, Unsettled};

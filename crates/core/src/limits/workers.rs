@@ -155,8 +155,14 @@ pub const MCP_WAIT: Duration = Duration::from_secs(30);
 pub const MCP_POLL: (Duration, Duration) = (Duration::from_millis(5), Duration::from_millis(500));
 /// How long `crane run` waits for an unknown tool although all its workers ask for tasks.
 pub const LATE_DECLARATION: Duration = Duration::from_secs(3);
-/// The pauses between the look-ups of a call in doubt, in seconds. After the last look-up, a person is asked.
+/// The pauses between the first look-ups of a call in doubt, in seconds. After these look-ups, a person is asked.
 pub const LOOK_UP_PAUSES: [u64; 4] = [2, 8, 20, 30];
+/// The length to which the later pauses grow.
+#[doc(hidden)]
+pub const LONGEST_LOOK_UP_PAUSE: Duration = Duration::from_secs(3_600);
+/// For how long a call in doubt is looked up without anybody asking for that.
+#[doc(hidden)]
+pub const LOOK_UP_PERIOD: Duration = Duration::from_secs(30 * 24 * 3_600);
 /// How long a look-up waits for a busy worker, and how long it may take.
 pub const LOOK_UP_TIMEOUT: Duration = Duration::from_secs(30);
 /// Marks of rewinds that a store keeps.

@@ -44,6 +44,7 @@
 //! |---|---|
 //! | [`state`] | what a run remembers of doubts, and what others may ask about them |
 //! | [`transitions`] | which event may follow in which stage |
+//! | [`pauses`] | when the next look-up is due |
 //! | [`bodies`] | whether a worker is still running an attempt that has ended for the run |
 //! | [`enclosing`] | what a doubt means for the steps and runs around its call |
 //! | [`unknown`] | calls that have *ended* without an answer, and a person's check of them |
@@ -57,6 +58,7 @@ mod effects;
 mod enclosing;
 mod late;
 mod look_up;
+mod pauses;
 mod raise;
 mod settle;
 mod state;
@@ -66,6 +68,7 @@ mod unknown;
 
 pub use bodies::RunningBodies;
 pub use late::LateResult;
+pub use pauses::look_up_pause;
 pub use state::Doubt;
 pub use uncertain::{Precondition, Uncertainty};
 pub use unknown::OutcomeCheck;
