@@ -39,6 +39,12 @@ pub(super) fn is_of_script(group: &str) -> bool {
     group.starts_with(GROUP_PREFIX)
 }
 
+/// What a script's worker group shows of the name of its file.
+pub(super) fn script_name(group: &str) -> &str {
+    let rest = group.strip_prefix(GROUP_PREFIX).unwrap_or(group);
+    rest.rsplit_once('-').map_or(rest, |(name, _)| name)
+}
+
 /// The folder `attach` of a data directory.
 #[derive(Clone, Debug)]
 pub(super) struct Folder {
@@ -90,6 +96,14 @@ impl Folder {
             SCRIPTS.iter().any(|known| extension == *known) && path.is_file()
         })?;
         self.notes().is_dir().then(|| self.group(script))
+    }
+
+    /// The groups of the scripts that have a note. While no node runs, those are the scripts that were killed.
+    pub(super) fn noted_groups(&self) -> impl Iterator<Item = String> {
+        let notes = fs::read_dir(self.notes()).into_iter().flatten().flatten();
+        notes
+            .filter_map(|note| Some(note.path().file_stem()?.to_str()?.to_owned()))
+            .filter(|group| is_of_script(group))
     }
 
     /// Creates what is missing, for this user alone.

@@ -83,7 +83,7 @@ pub use crate::embedded::Clock;
 use crate::leases::StoreClock;
 use crate::{Error, Retention};
 pub use failover::failover_warning;
-pub use import::{Imported, import};
+pub use import::{Imported, import, import_and_list};
 pub use rewound::rewinds;
 pub use store::PostgresStore;
 pub use verify::{Finding, Report, verify};

@@ -1,16 +1,20 @@
 //! `crane store copy`: moves the data directory of a stopped node into PostgreSQL.
 
-use std::cell::Cell;
+mod scripts;
+
+use std::cell::{Cell, RefCell};
 use std::path::PathBuf;
 
 use clap::Args;
 use crane_actors::clock::Clock;
-use crane_core::limits;
+use crane_core::{RunId, limits};
 use crane_store::postgres::{self, Imported};
 use tokio::time::Instant;
 
+use self::scripts::UnfinishedScripts;
 use super::require_stopped;
 use crate::cli::failure::Failure;
+use crate::cli::folder::Folder;
 use crate::cli::place::Data;
 use crate::cli::session;
 use crate::node::store_options;
@@ -71,19 +75,14 @@ pub(super) fn run(arguments: Arguments) -> Result<u8, Failure> {
     to.ca = arguments.ca.or(to.ca);
     to.durable_without_fsync |= arguments.durable_without_fsync;
     to.allow_unsafe |= arguments.allow_unsafe;
-    let shown = Cell::new(None::<Instant>);
-    let progress = |done: Imported| {
-        match shown.get() {
-            None => output::note(&format!(
-                "copying {} to {place}",
-                counted(done.all_runs, "run")
-            )),
-            Some(at) if at.elapsed() < limits::COPY_PROGRESS => return,
-            Some(_) => output::note(&format!("copied {} of {}", done.runs, amounts(done))),
-        }
-        shown.set(Some(Instant::now()));
-    };
-    let outcome = match postgres::import(from, to, &progress).map_err(|error| failure(&error))? {
+    let shown = Cell::new(None);
+    let progress = |done: Imported| show_progress(done, &place, &shown);
+    let scripts = RefCell::new(UnfinishedScripts::killed(
+        Folder::of(directory).noted_groups(),
+    ));
+    let on_open_run = |run: RunId, group: &str| scripts.borrow_mut().add(run, group);
+    let imported = postgres::import_and_list(from, to, &progress, &on_open_run);
+    let outcome = match imported.map_err(|error| failure(&error))? {
         Some(done) => format!("copied and verified {}", amounts(done)),
         None => "an earlier attempt has copied and verified everything".to_owned(),
     };
@@ -93,7 +92,23 @@ pub(super) fn run(arguments: Arguments) -> Result<u8, Failure> {
          to continue: set store.url to that database{settings}, remove node.data or --data, and start the node",
         directory.display()
     ))?;
+    for warning in scripts.into_inner().warnings() {
+        output::note(&warning);
+    }
     Ok(0)
+}
+
+/// Says what is being copied, and then at intervals how far that is. `shown` is the time of the last such line.
+fn show_progress(done: Imported, place: &str, shown: &Cell<Option<Instant>>) {
+    match shown.get() {
+        None => output::note(&format!(
+            "copying {} to {place}",
+            counted(done.all_runs, "run")
+        )),
+        Some(at) if at.elapsed() < limits::COPY_PROGRESS => return,
+        Some(_) => output::note(&format!("copied {} of {}", done.runs, amounts(done))),
+    }
+    shown.set(Some(Instant::now()));
 }
 
 fn amounts(done: Imported) -> String {

@@ -7,6 +7,7 @@ import select
 import shutil
 import socket
 import socketserver
+import sys
 import threading
 from collections.abc import Callable, Iterator
 from contextlib import closing, contextmanager, suppress
@@ -17,7 +18,7 @@ from urllib.parse import urlsplit
 
 import pytest
 from copying import Target, answers, differences
-from kit import PATIENCE, Node, Postgres, Process, cluster, eventually, program, reserve_port, run_crane
+from kit import PATIENCE, ROOT, Node, Postgres, Process, cluster, eventually, program, reserve_port, run_crane
 from tiers import longer
 
 SETTINGS = 'api.public_url = "http://localhost"'
@@ -32,6 +33,21 @@ PLAN = {
     "output": "${steps.texts.output[1].text | length}",
 }
 ECHO = {"plan": {"steps": [{"id": "a", "tool": "echo"}]}}
+SCRIPT = """
+import crane
+
+@crane.step(idempotent=False)
+def pay() -> None:
+    print("paying")
+
+@crane.workflow
+def settle(ctx: crane.sync.Flow) -> None:
+    pay()
+    print("waiting")
+    ctx.signal("go")
+
+settle.run()
+"""
 
 
 @dataclass
@@ -238,6 +254,30 @@ def test_the_owner_of_an_empty_schema_needs_no_other_right(sample: Sample, sourc
     variables = target.variables | {"CRANE__STORE__URL": url}
     run_crane(source, "store", "copy", "--to", url, variables=variables)
     assert_whole(sample, source, variables)
+
+
+def test_the_open_run_of_a_killed_script_is_finished_as_the_warning_says(tmp_path: Path, target: Target) -> None:
+    (tmp_path / "app.py").write_text(SCRIPT)
+    command, variables = [sys.executable, "-u", "app.py"], {"PYTHONPATH": str(ROOT / "sdks/python/src")}
+    with Process(tmp_path, *command, variables=variables) as script:
+        script.printed("waiting")
+        run = run_crane(tmp_path, "runs", "list", "-o", "ids").stdout.strip()
+
+    def copy() -> str | None:
+        # The embedded node ends a moment after its script.
+        ended = run_crane(tmp_path, *target.arguments(), code=None)
+        return None if ended.returncode else ended.stderr
+
+    warning = eventually(copy)
+    assert 'the script "app" has not finished' in warning and f"1 open run:\n  {run}\n" in warning
+    assert 'the script "app" has not finished' in target.copy(tmp_path).stderr
+    variables |= dict(re.findall(r"(CRANE_\w+)=(\S+)", warning))
+    with Node(variables=target.variables) as node:
+        node.api("POST", f"/runs/{run}/signals/go")
+        with Process(tmp_path, *command, variables=variables | {"CRANE_SERVER": node.url}):
+            node.until(run, "completed")
+        assert len(node.api("GET", "/runs")) == 1
+    assert script.log.count("paying") == 1
 
 
 def test_the_mark_of_a_rewind_moves_too(sample: Sample, source: Path, target: Target) -> None:

@@ -23,7 +23,7 @@ use std::path::Path;
 use std::sync::Arc;
 
 use crane_core::ids::SHARD_COUNT;
-use crane_core::{Epoch, ShardId, limits};
+use crane_core::{Epoch, RunId, ShardId, limits};
 
 use super::{Options, PostgresStore, failover_warning};
 use crate::embedded::moving::{Moved, is_backup};
@@ -60,6 +60,20 @@ pub fn import(
     to: Options,
     progress: &dyn Fn(Imported),
 ) -> Result<Option<Imported>, Error> {
+    import_and_list(from, to, progress, &|_, _| {})
+}
+
+/// As [`import`], and tells `on_open_run` of each open run that only one group of workers serves, with that group.
+///
+/// # Errors
+/// As [`import`].
+#[doc(hidden)]
+pub fn import_and_list(
+    from: embedded::Options,
+    to: Options,
+    progress: &dyn Fn(Imported),
+    on_open_run: &dyn Fn(RunId, &str),
+) -> Result<Option<Imported>, Error> {
     let from = embedded::for_scrub(from);
     let engine = Engine::start("crane-copy", 1)?;
     let (dir, engine) = (&from.dir, engine.handle());
@@ -89,7 +103,7 @@ pub fn import(
         target.claim(dir, &moved.attempt).await?;
         let store = PostgresStore::open(options).await?;
         target.reset(epoch, &moved.attempt).await?;
-        let imported = Box::pin(fill(&source, &store, progress)).await?;
+        let imported = Box::pin(fill(&source, &store, progress, on_open_run)).await?;
         store.close().await?;
         target.complete(imported).await?;
         source.close_as_moved(&moved).await?;
@@ -124,6 +138,7 @@ async fn fill(
     source: &EmbeddedStore,
     target: &PostgresStore,
     progress: &dyn Fn(Imported),
+    on_open_run: &dyn Fn(RunId, &str),
 ) -> Result<Imported, Error> {
     let copier = Copier {
         source,
@@ -131,6 +146,7 @@ async fn fill(
         fences: (target.acquire((0..SHARD_COUNT).map(ShardId).collect())).await?,
         done: Cell::default(),
         progress,
+        on_open_run,
     };
     // The rows of threads may have chunks even if no payload gets any.
     if embedded::layout::is_chunked(source.root()) {
@@ -167,6 +183,7 @@ struct Copier<'a> {
     fences: Vec<Fence>,
     done: Cell<Imported>,
     progress: &'a dyn Fn(Imported),
+    on_open_run: &'a dyn Fn(RunId, &str),
 }
 
 impl Copier<'_> {

@@ -6,7 +6,7 @@ use std::ops::Range;
 use std::sync::Arc;
 
 use crane_core::payload::{Payload, PayloadHash};
-use crane_core::{Json, RunId, RunStatus, Seq, limits};
+use crane_core::{Event, Json, RunId, RunStatus, Seq, limits};
 use futures_util::{StreamExt as _, TryStreamExt as _, stream};
 use tokio::sync::Semaphore;
 
@@ -64,6 +64,12 @@ async fn load(copier: &Copier<'_>, run: RunId) -> Result<(RunImage, Vec<Batch>),
         }
         batch.events.end = records.offset();
         batch.count += 1;
+        if let Event::RunAccepted(accepted) = &record.event
+            && let Some(group) = &accepted.worker_group
+            && !image.summary.status.is_ended()
+        {
+            (copier.on_open_run)(run, group);
+        }
         if let Some(payload) = record.event.value().and_then(Json::reference)
             && named.insert(payload.hash)
         {
