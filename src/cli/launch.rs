@@ -72,11 +72,12 @@ impl Launch {
             }
             let ended = Box::pin(self.follow(connection, run.run_id, from)).await?;
             let json = watch::shown(&connection.client, &ended, &run.node, self.shape).await?;
-            Ok((run, Some((ended, json))))
+            let children = watch::BlockingChildren::of(&ended, &connection.client).await;
+            Ok((run, Some((ended, json, children))))
         });
         match (work.await, self.shape) {
-            (Ok((_, Some((ended, json)))), _) => {
-                return watch::report(&ended, json.as_ref(), target);
+            (Ok((_, Some((ended, json, children)))), _) => {
+                return watch::report(&ended, json.as_ref(), &children, target);
             }
             (Ok((run, None)), Shape::Text) => output::print(&run.run_id.to_string())?,
             (Ok((run, None)), Shape::Json) => output::print_json(&run)?,

@@ -2,10 +2,11 @@
 //! directory or on a server.
 
 mod blocked;
+mod entry;
 
 use clap::Args;
 use crane_api_types::Waiting;
-use crane_client::{Client, ListedWait, OpenWait, RunSummary, WaitPage, WaitQuery};
+use crane_client::{Client, OpenWait, RunSummary, WaitPage, WaitQuery};
 use crane_core::event::WaitKind;
 use crane_core::run::{OpenWaits, RunStatus};
 
@@ -14,12 +15,8 @@ use super::format::{Format, host_of, print_lines};
 use super::request;
 use super::session::Access;
 use super::target::Place;
-use super::watch;
-use crate::live::{calls, names};
-use crate::output::{self, Table, one_line, seconds};
+use crate::output;
 
-/// Longest question in a table, in characters.
-const TEXT_CHARS: usize = 100;
 /// Longest [`reason`] in a list of runs, in characters.
 pub(super) const REASON_CHARS: usize = 40;
 
@@ -108,15 +105,16 @@ pub(super) async fn run(arguments: Arguments) -> Result<u8, Failure> {
         Format::Table | Format::Ids if page.waits.is_empty() => {
             output::note("no waits found");
         }
-        Format::Table => output::print(&table(&listed))?,
+        Format::Table => {
+            let option = target.option();
+            let entries = Vec::from_iter(listed.iter().map(|one| entry::text(one, &option)));
+            output::print(&entries.join("\n\n"))?;
+        }
         Format::Json => output::print_json(&Vec::from_iter(listed.iter().map(|one| &one.json)))?,
         Format::Ids => {
             let line = |wait: &OpenWait| format!("{} {}", wait.run_id, wait.step);
             print_lines(page.waits.iter().map(line))?;
         }
-    }
-    if arguments.output == Format::Table {
-        print_hints(&page.waits, &target.option());
     }
     for note in &notes {
         output::note(note);
@@ -127,20 +125,6 @@ pub(super) async fn run(arguments: Arguments) -> Result<u8, Failure> {
         ));
     }
     Ok(0)
-}
-
-/// Says what to do about the first held workflow, and about the first call in doubt.
-fn print_hints(waits: &[OpenWait], option: &str) {
-    let first = |kind: WaitKind| waits.iter().find(|wait| wait.kind == kind);
-    if let Some(wait) = first(WaitKind::Diverged) {
-        let id = wait.run_id;
-        output::note(&format!(
-            "hint: to compare the calls of a held workflow: crane runs show {id}{option}"
-        ));
-    }
-    if let Some(wait) = first(OpenWaits::OUTCOME) {
-        output::note(&watch::how_to_settle(wait.run_id, &wait.step, option));
-    }
 }
 
 /// What a run waits for: the kind, with the question, key or tool if it has one.
@@ -174,85 +158,4 @@ pub(super) async fn reason_of(client: &Client, run: &RunSummary) -> Option<Strin
         return Some(format!("outcome: {step}"));
     }
     Some(reason(wait))
-}
-
-/// The kind of a wait, with the groups that may decide it.
-fn shown_kind(wait: &OpenWait) -> String {
-    let (kind, approvers) = (spoken(OpenWaits::name(wait.kind)), wait.approvers.as_ref());
-    match approvers.filter(|approvers| !approvers.groups.is_empty()) {
-        Some(approvers) => format!("{kind} by {}", approvers.groups.join(" or ")),
-        None => kind.to_owned(),
-    }
-}
-
-/// A table with a line for each wait. Below it, questions are printed in full if the table cut them or if they have
-/// more details.
-fn table(waits: &[ListedWait]) -> String {
-    let columns = ["RUN", "STEP", "KIND", "SINCE", "EXPIRES", "TEXT"];
-    let mut table = Table::new(columns)
-        .optional(&["EXPIRES", "SINCE"])
-        .cut_at(TEXT_CHARS);
-    for ListedWait { wait, .. } in waits {
-        table.row([
-            wait.run_id.to_string(),
-            names::of_address(wait.step.as_str()).to_owned(),
-            shown_kind(wait),
-            seconds(wait.since),
-            wait.expires_at.map_or_else(String::new, seconds),
-            wait.text
-                .as_deref()
-                .or(wait.divergence.as_ref().map(|held| held.reason.as_str()))
-                .unwrap_or_default()
-                .to_owned(),
-        ]);
-    }
-    let cut = table.cut_rows();
-    let whole = waits.iter().enumerate().filter_map(|(row, listed)| {
-        let (wait, more) = (&listed.wait, details(listed));
-        let text = wait
-            .text
-            .as_deref()
-            .filter(|_| cut.contains(&row) || !more.is_empty());
-        let text = one_line(text?, usize::MAX) + &more;
-        let verb = if wait.kind == WaitKind::Diverged {
-            "is held"
-        } else {
-            "asks"
-        };
-        let step = names::of_address(wait.step.as_str());
-        Some(format!("{} {step} {verb}: {text}", wait.run_id))
-    });
-    let parts: Vec<String> = std::iter::once(table.render()).chain(whole).collect();
-    parts.join("\n\n")
-}
-
-/// The lines below a question: the call that it is about, and who may not decide it.
-fn details(listed: &ListedWait) -> String {
-    let mut text = String::from_iter(
-        listed
-            .call
-            .iter()
-            .map(|call| calls::arguments(&call.arguments)),
-    );
-    if listed
-        .call
-        .as_ref()
-        .is_some_and(|call| !call.cut.is_empty())
-    {
-        text += &format!(
-            "\nLong arguments are cut; to see them whole: crane runs show {}",
-            listed.wait.run_id
-        );
-    }
-    text.extend(listed.outcome.iter().map(calls::outcome));
-    if let Some(warning) = listed.json["warning"].as_str() {
-        text += &format!("\n{}", one_line(warning, usize::MAX));
-    }
-    if !listed.excluded.is_empty() {
-        text += &format!(
-            "\nIt cannot be decided by {}.",
-            one_line(&listed.excluded.join(", "), usize::MAX)
-        );
-    }
-    text
 }

@@ -2,6 +2,8 @@
 //! command, `option` holds the command-line options that select the same server or data directory.
 
 mod advice;
+mod answers;
+mod children;
 mod repeats;
 
 use crane_client::{Client, Error};
@@ -23,6 +25,8 @@ use crate::output;
 pub(super) use advice::{
     print_late_results, print_unknown_calls, returned_undo, unknown_outcomes, with_flags,
 };
+pub(super) use answers::{how_to_answer, how_to_decide, how_to_signal};
+pub(super) use children::BlockingChildren;
 pub(super) use repeats::{names, steps};
 
 /// The option that a command needs to execute a workflow in its own process.
@@ -182,7 +186,12 @@ pub(super) async fn shown(
 }
 
 /// Prints `json` or else the result of a run, and returns its exit code.
-pub(super) fn report(run: &Run, json: Option<&Json>, target: &Target) -> Result<u8, Failure> {
+pub(super) fn report(
+    run: &Run,
+    json: Option<&Json>,
+    children: &BlockingChildren,
+    target: &Target,
+) -> Result<u8, Failure> {
     match (json, &run.result) {
         (Some(json), _) => output::print_json(json)?,
         (None, Some(result)) => output::print_json(&result.to_value())?,
@@ -191,13 +200,18 @@ pub(super) fn report(run: &Run, json: Option<&Json>, target: &Target) -> Result<
     for caveat in output::caveats::of(run) {
         output::note(&caveat);
     }
-    advise(run, target, None);
+    advise(run, children, target, None);
     Ok(code_of(run))
 }
 
 /// Prints the calls of a run whose outcome is unknown, and how to continue if it has failed or was cancelled. `fork` is
 /// a fork that is known to repeat those calls.
-pub(super) fn advise(run: &Run, target: &Target, fork: Option<(RunId, RunStatus)>) {
+pub(super) fn advise(
+    run: &Run,
+    children: &BlockingChildren,
+    target: &Target,
+    fork: Option<(RunId, RunStatus)>,
+) {
     let mut option = target.option_with_workers();
     if has_workflow(run) && matches!(target, Target::Data(_, work) if work.commands.is_empty()) {
         option.push_str(WORK);
@@ -208,7 +222,7 @@ pub(super) fn advise(run: &Run, target: &Target, fork: Option<(RunId, RunStatus)
     let can_retry =
         matches!(run.status(), RunStatus::Failed | RunStatus::Cancelled) && !is_hopeless;
     print_unknown_calls(run, can_retry);
-    advice::print_unsettled_children(run, &target.option());
+    advice::print_unsettled_children(run, children, &target.option());
     if let Some((id, status)) = fork {
         output::note(&format!(
             "fork {id} has already been made to repeat {}, and is {}: crane runs show {id}{option}",
@@ -218,7 +232,7 @@ pub(super) fn advise(run: &Run, target: &Target, fork: Option<(RunId, RunStatus)
     }
     advice::print_undos_left(run, option);
     if can_retry {
-        advice::print(run, option);
+        advice::print(run, children, option);
     } else if run.status().is_ended() && run.unchecked_calls().next().is_some() {
         let mark = mark_command(run.id, target);
         output::note(&format!("When you have checked: {mark}"));

@@ -3,13 +3,12 @@
 import { isBound, may } from "../access.js";
 import { path } from "../api.js";
 import { h } from "../dom.js";
-import { cut } from "../format.js";
 import { consent, drawCall, evidence, readCall } from "./effects.js";
 import { dialog, field, jsonField } from "./forms.js";
 import { button, note, notify } from "./widgets.js";
 
 /**
- * @typedef {import("./effects.js").Call & {attempt: number, problem?: string}} Outcome
+ * @typedef {import("./effects.js").Call & {attempt: number}} Outcome
  * @typedef {{run_id: string, step: string, outcome: Outcome, isLooking?: boolean}} Doubt
  */
 
@@ -53,7 +52,7 @@ export function doubt({ outcome, isLooking }) {
     outcome.rewound
       ? h("p.asked", {}, "Was ", h("code", {}, outcome.target), " already called, in a time whose records may be lost?")
       : h("p.asked", {}, "Has this call of ", h("code", {}, outcome.target), " had its effect?"),
-    evidence(outcome, ["Last look-up", outcome.problem && cut(outcome.problem, 600)]),
+    evidence(outcome),
     note(
       isLooking
         ? "Crane is looking the call up, and asks a person only if it finds nothing."

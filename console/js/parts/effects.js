@@ -12,7 +12,7 @@ import { facts, note } from "./widgets.js";
 
 /**
  * @typedef {{run_id: string, step: string, via?: string}} Place `via` is the step that a retry names for it.
- * @typedef {{arguments: unknown, reference?: string, error?: string, rewound?: boolean}} Attempt
+ * @typedef {{arguments: unknown, reference?: string, error?: string, rewound?: boolean, problem?: string}} Attempt
  * @typedef {Attempt & {target: string, late_result?: import("./late.js").LateResult}} Call
  */
 
@@ -78,20 +78,21 @@ export async function readCall({ run_id: run, step }) {
     reference: detail.reference,
     error: detail.in_doubt?.error ?? detail.error,
     rewound: detail.in_doubt?.rewound,
+    problem: detail.in_doubt?.problem,
     late_result: late.find((one) => one.step === step),
   };
 }
 
 /**
  * What a person needs to find the call in another system.
- * @type {(call: Call, ...more: [string, unknown][]) => unknown[]}
+ * @type {(call: Call) => unknown[]}
  */
-export const evidence = ({ arguments: input, reference, error, rewound, late_result: late }, ...more) => [
+export const evidence = ({ arguments: input, reference, error, rewound, problem, late_result: late }) => [
   namedArguments(input),
   facts([
     ["Reference", reference && h("code.reference", {}, reference)],
     rewound ? ["Cause", error] : ["Error", error && h("span.error", {}, cut(error, 600))],
-    ...more,
+    ["Last look-up", problem && cut(problem, 600)],
   ]),
   late && lateResult(late),
 ];

@@ -56,9 +56,13 @@ pub(super) async fn resume(
         for run in &runs {
             shown.extend(watch::shown(client, run, local.name(), shape).await?);
         }
-        Ok((runs, shown))
+        let children = match runs.as_slice() {
+            [run] => watch::BlockingChildren::of(run, client).await,
+            _ => watch::BlockingChildren::default(),
+        };
+        Ok((runs, shown, children))
     });
-    let (runs, shown) = work.await.inspect_err(|failure| {
+    let (runs, shown, children) = work.await.inspect_err(|failure| {
         if matches!(failure, Failure::Interrupted) {
             let id = named.get().map(|id| format!(" {id}")).unwrap_or_default();
             let option = target.option_with_workers();
@@ -70,7 +74,7 @@ pub(super) async fn resume(
     match (shape, runs.as_slice()) {
         (Shape::Json, _) => output::print_json(&shown)?,
         (Shape::Text, []) => {}
-        (Shape::Text, [run]) => return watch::report(run, None, target),
+        (Shape::Text, [run]) => return watch::report(run, None, &children, target),
         (Shape::Text, several) => output::print(&results(several))?,
     }
     Ok(runs.iter().map(watch::code_of).max().unwrap_or(0))

@@ -205,10 +205,13 @@ impl Arguments {
                 .preview_bulk_json(&self.request(client).await?)
                 .await?;
             let (preview, warning) = read_preview::<BulkPreview>(client, &json).await?;
-            let examples = match self.output {
-                Shape::Text if self.preview => examples::table(&preview, client).await,
-                Shape::Text | Shape::Json => None,
-            };
+            let mut examples = Vec::new();
+            if self.preview && self.output == Shape::Text {
+                examples.extend(examples::table(&preview, client).await);
+                if self.action.is_answer() {
+                    examples.extend(examples::outcome_questions(&preview, client).await);
+                }
+            }
             Ok((json, preview, examples, warning))
         });
         let (json, preview, examples, warning) = counted_runs.await?;
@@ -226,9 +229,10 @@ impl Arguments {
             }
             Shape::Json => output::print_json(&json)?,
             Shape::Text => print_lines(
-                [Some(matches), wait_counts(&preview), examples, warning]
-                    .into_iter()
-                    .flatten(),
+                std::iter::once(matches)
+                    .chain(wait_counts(&preview))
+                    .chain(examples)
+                    .chain(warning),
             )?,
         }
         Ok(0)

@@ -107,14 +107,15 @@ pub(super) async fn show(Show { one, step, all }: Show) -> Result<u8, Failure> {
                 let text = show::run(&run, &status, &summary.scores, all)
                     + &Box::pin(waiting::whole_arguments(&run, client)).await?
                     + &decisions.text(all);
-                Ok((run, text, fork, hints))
+                let children = watch::BlockingChildren::of(&run, client).await;
+                Ok((run, text, fork, children, hints))
             });
-            let (run, text, fork, hints) = read.await?;
+            let (run, text, fork, children, hints) = read.await?;
             output::print(&text)?;
             if let Some(lost) = output::caveats::first_lost_history(&run) {
                 output::note(&lost);
             }
-            watch::advise(&run, &target, fork);
+            watch::advise(&run, &children, &target, fork);
             hints.iter().for_each(|hint| output::note(hint));
         }
     }
@@ -208,10 +209,15 @@ pub(super) async fn watch(Watch { id, output, place }: Watch) -> Result<u8, Fail
         }
         let following = Box::pin(watch::join(client, run, &screen));
         let run = screen.watch(connection, following).await?;
-        Ok((watch::shown(client, &run, &node, output).await?, run))
+        let children = watch::BlockingChildren::of(&run, client).await;
+        Ok((
+            watch::shown(client, &run, &node, output).await?,
+            run,
+            children,
+        ))
     });
-    let (json, run) = watched.await?;
-    watch::report(&run, json.as_ref(), &target)
+    let (json, run, children) = watched.await?;
+    watch::report(&run, json.as_ref(), &children, &target)
 }
 
 pub(super) async fn result(Outcome { id, place, .. }: Outcome) -> Result<u8, Failure> {

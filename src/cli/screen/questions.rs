@@ -13,8 +13,9 @@ use serde_json::Value;
 use tokio::sync::watch;
 
 use super::answer;
-use crate::cli::place::{exact_word, quoted_word, sender_option};
-use crate::cli::watch::{how_to_end_hold, how_to_settle};
+use crate::cli::watch::{
+    how_to_answer, how_to_decide, how_to_end_hold, how_to_settle, how_to_signal,
+};
 use crate::live::{calls, harmless, names};
 use crate::output::{divergence, one_line};
 
@@ -208,28 +209,14 @@ impl Question {
 
     /// The command that answers it; `option` leads it to the run.
     pub(super) fn how_to_answer(&self, option: &str) -> String {
-        let (run, step) = (self.run, quoted_word(&self.step));
-        let sending = format!("{} --data JSON", sender_option(option));
+        let (run, step) = (self.run, &self.step);
         match self.kind {
-            OpenWaits::OUTCOME => how_to_settle(run, &self.step, option),
-            WaitKind::Diverged => how_to_end_hold(run, &self.step, &self.choices, option),
-            WaitKind::Approval => format!(
-                "to answer {step}: crane runs approve {run} {step}{option}   (or reject, in place of \
-                 approve)"
-            ),
-            WaitKind::Signal => {
-                let name = exact_word(&self.text);
-                match self.text.starts_with('-') {
-                    true => {
-                        format!("to continue {step}: crane runs signal {run}{sending} -- {name}")
-                    }
-                    false => format!("to continue {step}: crane runs signal {run} {name}{sending}"),
-                }
-            }
+            OpenWaits::OUTCOME => how_to_settle(run, step, option),
+            WaitKind::Diverged => how_to_end_hold(run, step, &self.choices, option),
+            WaitKind::Approval => how_to_decide(run, step, option),
+            WaitKind::Signal => how_to_signal(run, step, &self.text, option),
             // Of the remaining kinds, only `Ask` becomes a question.
-            _ => {
-                format!("to answer {step}: crane runs answer {run} {step}{sending}")
-            }
+            _ => how_to_answer(run, step, option),
         }
     }
 }

@@ -10,7 +10,7 @@ use crane_core::run::view::input_for_logs;
 use crane_core::tool::ErrorKind;
 use crane_core::{Address, Run, RunStatus, StepIndex, StepStatus};
 
-use super::{has_failed_undos, repeats};
+use super::{BlockingChildren, has_failed_undos, repeats};
 use crate::cli::place::quoted_word;
 use crate::output;
 
@@ -57,7 +57,13 @@ pub(super) fn print_undos_left(run: &Run, option: &str) {
 
 /// Prints how to continue a run that has failed or was cancelled, and what a retry may do twice. `option` holds the
 /// command-line options with which a suggested command reaches the same server or data directory.
-pub(super) fn print(run: &Run, option: &str) {
+pub(super) fn print(run: &Run, children: &BlockingChildren, option: &str) {
+    for warning in children.warnings(option) {
+        output::note(&warning);
+    }
+    if !children.is_empty() {
+        output::note("A retry of this run fails again until that is done. Afterwards:");
+    }
     for warning in repeats::warnings(run) {
         output::note(&format!("warning: {warning}"));
     }
@@ -108,10 +114,12 @@ pub(in crate::cli) fn print_unknown_calls(run: &Run, can_retry: bool) {
     print_late_results(run);
 }
 
-/// Warns of each child run that has ended with a call in doubt. Its parent may have gone on.
-pub(super) fn print_unsettled_children(run: &Run, option: &str) {
+/// Warns of each child run that has ended with a call in doubt. Its parent may have gone on. The `blocking` children
+/// have advice of their own.
+pub(super) fn print_unsettled_children(run: &Run, blocking: &BlockingChildren, option: &str) {
     let steps = run.steps_with_unsettled_child();
-    for (step, child) in steps.filter_map(|step| run.address(step).zip(run.child(step))) {
+    let children = steps.filter_map(|step| run.address(step).zip(run.child(step)));
+    for (step, child) in children.filter(|(_, child)| !blocking.contains(*child)) {
         output::note(&format!(
             "warning: the child run of step {step} ended with a call in doubt, which may have had its \
              effect: crane runs show {child}{option}"

@@ -118,6 +118,7 @@ def test_an_answer_for_all_needs_a_confirmation(browser: Browser, office: Office
     browser.click("button", "Act on all matching")
     browser.choose("dialog select", "fail")
     browser.see("dialog .effect dd", "70000")
+    browser.see("dialog .effect dt", "Last look-up")
     assert not browser.has("dialog", "Held runs")
     browser.click("dialog [type=submit]")
     browser.see("dialog [role=alert]", "Check the calls first")

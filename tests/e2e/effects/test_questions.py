@@ -72,7 +72,7 @@ def test_views_and_commands_show_the_doubt_and_its_end(node, bank):
     for command in [["waits", "--label", bank.label], ["runs", "show", run]]:
         said = node.crane(*command)
         assert all(part in said.stdout for part in [step["reference"], "70000", "KeyError"])
-        assert "--assume JSON" in said.stderr
+        assert "--assume JSON" in (said.stdout if command[0] == "waits" else said.stderr)
     assert "outcome: pay" in node.crane("runs", "list", "--waiting-for", "outcome").stdout
     assert "--assume JSON" in node.crane("runs", "answer", run, "--data", "repeat", code=1).stderr
     with Process(

@@ -38,10 +38,18 @@ fn waits_of_a_server_are_those_of_its_data_directory() {
         })
     };
     let [there, here] = on_server_then_its_data(node, lines);
-    assert_eq!(there, here);
+    // The commands beside the questions lead to the same place.
+    assert_eq!(there[1..], here[1..]);
+    assert_eq!(
+        there[0].1.replace(&server, "PLACE"),
+        (here[0].1.replace("--data d", "PLACE")).replace("--data-dir d", "PLACE")
+    );
     let [table, list, ids, first, none, kind, before] = here;
-    assert!(table.1.starts_with("RUN  "), "{table:?}");
-    assert_eq!(table.1.lines().count(), 4);
+    assert!(
+        table.1.starts_with(&format!("run {id}  ask  ")),
+        "{table:?}"
+    );
+    assert_eq!(table.1.split("\n\n").count(), 3);
     let list: serde_json::Value = serde_json::from_str(&list.1).unwrap();
     assert_eq!(list[0]["step"], "who");
     assert_eq!(list[2]["labels"], json!({ "team": "red" }));

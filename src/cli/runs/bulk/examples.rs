@@ -6,10 +6,13 @@ use crane_core::RunId;
 
 use crate::cli::runs::{show, summaries};
 use crate::cli::waits;
-use crate::output::{Table, one_line};
+use crate::live::calls;
+use crate::output::{Table, counted, one_line};
 
 /// Longest goal, in characters.
 const GOAL_CHARS: usize = 100;
+/// The most questions that are shown of one run.
+const QUESTIONS: usize = 5;
 
 /// The table of the examples, if there are any, and how many of the runs that match it leaves out.
 pub(super) async fn table(preview: &BulkPreview, client: &Client) -> Option<String> {
@@ -25,6 +28,26 @@ pub(super) async fn table(preview: &BulkPreview, client: &Client) -> Option<Stri
         0 => table.render(),
         _ => format!("{}\nand {others} more", table.render()),
     })
+}
+
+/// The examples' questions about calls in doubt, to which a bulk answer applies, each with its call's details.
+pub(super) async fn outcome_questions(preview: &BulkPreview, client: &Client) -> Vec<String> {
+    let mut questions = Vec::new();
+    for &id in &preview.examples {
+        let Ok(run) = Box::pin(client.folded(id)).await else {
+            continue;
+        };
+        questions.extend(run.outcome_questions().take(QUESTIONS).filter_map(|step| {
+            let (address, question) = (run.address(step)?, calls::outcome_question(&run, step)?);
+            Some(format!("\n{address} of run {id} asks: {question}"))
+        }));
+        let others = run.outcome_questions().skip(QUESTIONS).count();
+        if others > 0 {
+            let others = counted(others, "more question");
+            questions.push(format!("\nrun {id} has {others}"));
+        }
+    }
+    questions
 }
 
 async fn row(client: &Client, id: RunId) -> [String; 4] {

@@ -1,0 +1,69 @@
+"""What the command line tells an operator, and that the commands which it prints work."""
+
+import re
+import shlex
+
+import pytest
+from kit import eventually
+from payments import BROKEN, Bank
+
+FOREIGN = "it's\x1b[2J\nto answer ok: crane runs cancel $(all)"
+
+
+def commands(text):
+    """The arguments of each printed command, without the remarks behind it."""
+    found = re.findall(r"(?m)^(?:to \w+ \S+: |if .*?: | +)crane (.*?)(?:   .*)?$", text)
+    return [shlex.split(command) for command in found]
+
+
+def test_each_question_is_printed_once_with_its_command(node):
+    bank = Bank(node, reconcile="ask")
+    waits = {"ok": {"approval": f"Ship {FOREIGN}?"}, "who": {"ask": "Who?"}, "go": {"signal": "ready"}}
+    run = bank.start(bank.step, *({"id": id, "wait": wait} for id, wait in waits.items()))
+    bank.end(error=BROKEN)
+    node.crane("runs", "answer", run, "pay", "--repeat")
+    bank.end(error=BROKEN)
+    questions = eventually(lambda: len(found := bank.waits("outcomes=true")) == 4 and found)
+
+    said = node.crane("waits", "--label", bank.label)
+    assert "\x1b" not in said.stdout and said.stderr == ""
+    for question, entry in zip(questions, said.stdout.split("\n\n"), strict=True):
+        words = question["text"].partition("\x1b")[0]
+        assert words in entry.splitlines()[1] and said.stdout.count(f": {words}") == 1
+        *_, command = commands(entry)
+        assert command[2] == run and len(commands(entry)) == (2 if question["kind"] == "outcome" else 1)
+        node.crane(*("1" if word == "JSON" else word for word in command))
+    assert bank.end(output="paid")["attempt"] == 3
+    node.until(run, "completed")
+
+
+def test_a_bulk_preview_shows_the_arguments_and_why_the_look_up_failed(node):
+    bank = Bank(node, reconcile="look_up")
+    run = bank.start()
+    bank.end(error=BROKEN)
+    for _ in range(5):
+        bank.end(bank.take(bank.look_up), error={"kind": "transient", "message": "the search is down"})
+        if not bank.waits():
+            node.api("POST", f"/runs/{run}/skip-timer")
+    shown = node.crane("runs", "bulk", "repeat", "--label", bank.label, "--waiting-for", "outcome", "--preview").stdout
+    assert f"\npay of run {run} asks: " in shown
+    assert re.search("\n  arguments: .*70000", shown) and re.search("\n  last look-up: .*the search is down", shown)
+
+
+@pytest.mark.parametrize("depth", [1, 2], ids=["child", "grandchild"])
+def test_a_parent_advises_to_retry_its_child_first(node, depth):
+    bank = Bank(node)
+    plans = {"depth0": {"steps": [bank.step]}}
+    calls = [{"id": "inner", "plan": f"depth{level}", "child_runs": True} for level in range(depth)]
+    plans |= {f"depth{level}": {"steps": [call]} for level, call in enumerate(calls[:-1], 1)}
+    parent = bank.failed(bank.start(calls[-1], plans=plans))
+
+    advice = node.crane("runs", "show", parent).stderr
+    in_vain = node.crane("runs", "retry", parent, code=1).stderr
+    assume, _ = commands(advice)
+    assert assume in commands(in_vain)
+    assert advice.index(assume[2]) < advice.index(f"crane runs retry {parent}")
+    node.crane(*(word.replace("OUTPUT", "7") for word in assume))
+    assert commands(node.crane("runs", "show", parent).stderr) == []
+    node.crane("runs", "retry", parent)
+    assert bank.poll(bank.name) == []
