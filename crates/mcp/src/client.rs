@@ -10,6 +10,7 @@ mod config;
 mod connection;
 mod http;
 mod process;
+mod proofs;
 mod repair;
 mod result;
 mod supervisor;

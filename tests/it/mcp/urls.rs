@@ -130,7 +130,8 @@ fn tells_a_refused_call_from_one_that_may_have_arrived() {
             "refuses the credentials",
             false,
         ),
-        ("503 Service Unavailable", "status 503", false),
+        ("503 Service Unavailable", "status 503", true),
+        ("405 Method Not Allowed", "status 405", false),
         ("502 Bad Gateway", "status 502", true),
         ("200 OK", "no valid response", true),
     ] {

@@ -233,7 +233,8 @@ impl ToolError {
     }
 
     /// The call had no effect, so another attempt is safe.
-    pub(crate) fn no_effect(reason: impl Display) -> Self {
+    #[doc(hidden)]
+    pub fn no_effect(reason: impl Display) -> Self {
         Self::transient(ReportedCause::NoEffect.message(reason))
     }
 

@@ -17,6 +17,7 @@ use rmcp::transport::streamable_http_client::{
 use url::{Host, Url};
 
 use super::{repair, result};
+pub(super) use exchange::Refusal;
 
 /// How the reference server and its many copies refuse an unknown session, with status 400 in place of 404.
 const SESSION_REFUSED: &str = "Bad Request: No valid session ID";

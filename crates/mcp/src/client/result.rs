@@ -1,7 +1,7 @@
 //! Responses and failures of a server as outputs and errors of steps.
 //!
-//! The kind of an error states what is known: `Unavailable` only if the request was certainly not delivered,
-//! `Disconnected` if it may have had its effect.
+//! The kind of an error states what is known: `Unavailable` only if the request was certainly not delivered, and
+//! `Disconnected` if it may have had its effect. Any other error of a request has one of the [`proofs`].
 
 use std::error::Error;
 use std::time::Duration;
@@ -15,10 +15,8 @@ use rmcp::transport::DynamicTransportError;
 use rmcp::transport::streamable_http_client::StreamableHttpError;
 use serde_json::{Map, Value};
 
-/// How the errors begin that `rmcp` makes up for requests whose session has ended.
-const SESSION_LOST: [&str; 2] = ["Session expired", "streamable HTTP "];
-/// How the SDKs of MCP report that a tool has returned something else than its output schema describes.
-const OUTPUT_REFUSED: &str = "Output validation error: ";
+use super::http::Refusal;
+use super::proofs::{self, is_output_refused};
 
 /// The output for the result of a call: `text`, `json` and `content`.
 pub(super) fn output(result: &Value) -> Result<Value, ToolError> {
@@ -64,12 +62,6 @@ pub(super) fn output(result: &Value) -> Result<Value, ToolError> {
     Ok(output.into())
 }
 
-fn is_output_refused(message: &str) -> bool {
-    message
-        .trim_start_matches("MCP error -32602: ")
-        .starts_with(OUTPUT_REFUSED)
-}
-
 pub(super) fn of_request(error: ServiceError) -> ToolError {
     match error {
         ServiceError::McpError(error) => of_response(&error),
@@ -98,7 +90,7 @@ fn of_response(error: &ErrorData) -> ToolError {
     if is_output_refused(message) {
         return ToolError::invalid_output(message);
     }
-    let kind = if SESSION_LOST.iter().any(|lost| message.starts_with(lost)) {
+    let kind = if !proofs::is_refusing_code(code.0) {
         ErrorKind::Disconnected
     } else if *code == ErrorCode::INVALID_PARAMS {
         ErrorKind::InvalidInput
@@ -136,8 +128,7 @@ fn of_transport(error: &DynamicTransportError) -> ToolError {
                 .and_then(|text| text.parse().ok());
             let kind = match response.status {
                 429 if seconds.is_some() => ErrorKind::RateLimited,
-                ..500 | 503 => ErrorKind::Transient,
-                // A proxy may have passed the request on.
+                status if proofs::is_refusing_status(status) => ErrorKind::Transient,
                 _ => ErrorKind::Disconnected,
             };
             ToolError {
@@ -145,6 +136,9 @@ fn of_transport(error: &DynamicTransportError) -> ToolError {
                     .map(|seconds| Duration::from_secs(seconds).min(limits::BREAKER_WAIT)),
                 ..ToolError::new(kind, format!("responded with status {}", response.status))
             }
+        }
+        Some(Http::Io(error)) if error.get_ref().is_some_and(|inner| inner.is::<Refusal>()) => {
+            ToolError::transient(error.to_string())
         }
         // The line was not written to its end.
         None if error.is::<std::io::Error>() => unsent(cause(error)),

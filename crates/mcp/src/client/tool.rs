@@ -5,7 +5,7 @@ use std::sync::Arc;
 use crane_actors::tool::{CallContext, Outcome, Tool};
 use crane_actors::tools::ToolSet;
 use crane_core::limits;
-use crane_core::tool::{ToolCatalog, ToolError, ToolSpec};
+use crane_core::tool::{ErrorKind, ToolCatalog, ToolError, ToolSpec};
 use futures_util::future::BoxFuture;
 use rmcp::model::{self, CallToolRequestParams};
 use serde_json::{Value, json};
@@ -88,12 +88,19 @@ impl Tool for McpTool {
                 .await
                 .map_err(|error| {
                     let problem = config::hide(&context.secrets, error.to_string());
-                    match error.is_invalid_output() {
-                        true => ToolError::new(error.kind, problem),
-                        false => ToolError {
-                            retry_after: error.retry_after,
-                            ..upstream.error(error.kind, &problem)
-                        },
+                    if error.is_invalid_output() {
+                        return ToolError::new(error.kind, problem);
+                    }
+                    let named = match upstream.error(error.kind, &problem) {
+                        // The server has refused the call. A plain transient error would leave that open.
+                        named if named.kind == ErrorKind::Transient => {
+                            ToolError::no_effect(named.message)
+                        }
+                        named => named,
+                    };
+                    ToolError {
+                        retry_after: error.retry_after,
+                        ..named
                     }
                 })?;
             match result::output(&json!(result)) {

@@ -11,12 +11,12 @@ import { encodeInput, members } from '../engine/options.js'
 import type { Scope } from '../engine/scope.js'
 import { OutcomeUnknown, Permanent } from '../errors.js'
 import { isReplayWorker, refuseUnrecorded } from '../protocol/replay-worker.js'
+import { withoutEffect } from '../protocol/verdicts.js'
 import type { Invocation } from '../support/callables.js'
+import { isOutputRefused, protocolCode, rulesOutDoubt } from './mcp-proofs.js'
 
 const MODULES = ['@modelcontextprotocol/sdk/client/index.js', '@modelcontextprotocol/client']
 const MOST_PAGES = 100
-// The client's own codes for a closed connection and a timeout. The call may have had its effect.
-const UNANSWERED: unknown[] = [-32000, -32001, 'CONNECTION_CLOSED', 'REQUEST_TIMEOUT']
 
 interface Hints {
   readOnlyHint?: boolean
@@ -26,6 +26,11 @@ interface Hints {
 interface Params {
   name: string
   arguments?: object
+}
+
+interface Result {
+  isError?: boolean
+  content?: { text?: string }[]
 }
 
 interface McpClient {
@@ -42,7 +47,7 @@ export interface McpClientClass {
   prototype: { callTool(...args: never[]): unknown; listTools(...args: never[]): unknown }
 }
 
-/** The server has answered with an error of the protocol. */
+/** The server or the tool has refused the call with an error of the protocol. */
 class McpError extends Permanent {
   override name = 'McpError'
 }
@@ -108,7 +113,7 @@ function request(client: McpClient, params: Params, known: Hints, call: () => Pr
   const pure = known.readOnlyHint === true
   const isIdempotent = pure || known.idempotentHint === true
   const json = encodeInput(input, `MCP tool "${name}"`)
-  const run = () => call().catch((error: unknown) => Promise.reject(classified(error, isIdempotent)))
+  const run = () => judged(call, isIdempotent)
   return {
     kind: 'step',
     target: name,
@@ -125,10 +130,22 @@ function request(client: McpClient, params: Params, known: Hints, call: () => Pr
   }
 }
 
+async function judged(call: () => Promise<unknown>, isIdempotent: boolean): Promise<unknown> {
+  const result = await call().catch((error: unknown) => Promise.reject(classified(error, isIdempotent)))
+  const { isError, content = [] } = (result ?? {}) as Result
+  const text = isError ? content.flatMap((part) => part.text ?? []).join('\n') : ''
+  if (!isIdempotent && isOutputRefused(text)) throw new OutcomeUnknown(text)
+  return result
+}
+
 function classified(error: unknown, isIdempotent: boolean): unknown {
-  if (!(error instanceof Error) || !('code' in error)) return error
-  if (UNANSWERED.includes(error.code)) return isIdempotent ? error : new OutcomeUnknown(error.message, { cause: error })
-  // The errors of the HTTP transport have a status as their code.
-  if (typeof error.code !== 'number' || error.code > 0) return error
-  return Object.assign(new McpError(error.message), { code: error.code, data: (error as { data?: unknown }).data })
+  if (!rulesOutDoubt(error)) {
+    return isIdempotent
+      ? error
+      : new OutcomeUnknown(error instanceof Error ? error.message : String(error), { cause: error })
+  }
+  const refusal = error as Error & { data?: unknown }
+  const code = protocolCode(refusal)
+  if (code === undefined) return withoutEffect(refusal)
+  return Object.assign(new McpError(refusal.message), { code, data: refusal.data })
 }

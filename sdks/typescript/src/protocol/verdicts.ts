@@ -13,6 +13,14 @@ export interface UnknownOutcome {
   text: string
 }
 
+const harmless = new WeakSet<object>()
+
+/** Gives a library's error the meaning of `NoEffect`. It keeps its class, by which the caller catches it. */
+export function withoutEffect(error: Error): Error {
+  harmless.add(error)
+  return error
+}
+
 /** Whether the error says itself what is to happen. Any other one is worth a line in the log. */
 export function isVerdict(error: unknown): boolean {
   return isUnknown(error) || isPermanent(error) || error instanceof Transient
@@ -21,6 +29,7 @@ export function isVerdict(error: unknown): boolean {
 /** The failure of an attempt that has thrown this error. */
 export function verdict(error: unknown, isIdempotent: boolean): Failure {
   const message = describe(error)
+  if (harmless.has(error as object)) return caused('transient', 'no_effect', message)
   if (isUnknown(error)) return caused('permanent', 'outcome_unknown', message)
   if (isPermanent(error)) return { kind: 'permanent', message }
   if (error instanceof Transient) {
@@ -54,6 +63,11 @@ export function inDoubtUnlessRefused(failure: Failure, error: unknown, reconcile
   const isRefusal = isPermanent(error) && !isInner && !misuses.has(error as object)
   const saysUnknown = failure.cause === 'outcome_unknown' || failure.cause === 'invalid_output'
   return isRefusal || saysUnknown ? failure : { ...failure, kind: 'transient' }
+}
+
+/** Whether an at-most-once call is in doubt after this failure. */
+export function leavesDoubt({ kind, cause }: Failure): boolean {
+  return cause ? cause !== 'no_effect' : kind !== 'permanent'
 }
 
 function isUnknown(error: unknown): boolean {

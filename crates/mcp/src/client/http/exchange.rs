@@ -1,9 +1,9 @@
 //! Sends the HTTP requests that list or call tools, in place of `rmcp`. That library parses a JSON response before it
 //! can be repaired, so a lone surrogate (half an emoji) would turn a successful call into an unknown outcome.
 
-use std::io;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
+use std::{fmt, io};
 
 use crane_core::{json, limits};
 use futures_util::{StreamExt as _, TryStreamExt as _};
@@ -19,7 +19,23 @@ use rmcp::transport::streamable_http_client::{
 };
 use sse_stream::SseStream;
 
-use super::Sent;
+use super::{SESSION_REFUSED, Sent};
+use crate::client::proofs;
+
+/// A response whose status proves that the tool did not start, with the start of its body. The error that `rmcp` has
+/// for a status would lose the body, which says why.
+#[derive(Debug)]
+pub(in crate::client) struct Refusal(StatusCode, String);
+
+impl fmt::Display for Refusal {
+    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let Self(status, body) = self;
+        let most = limits::ERROR_BYTES;
+        write!(formatter, "responded with status {status}: {body:.most$}")
+    }
+}
+
+impl std::error::Error for Refusal {}
 
 /// Whether the message lists or calls tools.
 pub(super) fn is_about_tools(message: &ClientJsonRpcMessage) -> bool {
@@ -69,7 +85,20 @@ pub(super) async fn send(
     }
     let body = text(response).await?;
     let is_refused = matches!(status, StatusCode::UNAUTHORIZED | StatusCode::FORBIDDEN);
+    let refusal = |reason| Err(io::Error::other(Refusal(status, reason)).into());
+    let is_turned_away = proofs::is_refusing_status(status.as_u16());
     match json::parse::<ServerJsonRpcMessage>(&body) {
+        // Here the status proves more than the code.
+        Ok(JsonRpcMessage::Error(sent))
+            if is_turned_away
+                && !proofs::is_refusing_code(sent.error.code.0)
+                && !sent.error.message.starts_with(SESSION_REFUSED) =>
+        {
+            refusal(format!(
+                "error {}: {}",
+                sent.error.code.0, sent.error.message
+            ))
+        }
         Ok(message @ JsonRpcMessage::Error(_)) if !is_refused => {
             Ok(StreamableHttpPostResponse::Json(message, session))
         }
@@ -77,6 +106,7 @@ pub(super) async fn send(
             Ok(StreamableHttpPostResponse::Json(message, session))
         }
         Ok(_) | Err(_) if status.is_server_error() => Err(failed.into()),
+        Ok(_) | Err(_) if is_turned_away => refusal(body),
         Ok(_) | Err(_) => Err(unexpected(format!(
             "HTTP {status}: {body:.*}",
             limits::ERROR_BYTES

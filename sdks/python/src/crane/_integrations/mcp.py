@@ -15,23 +15,22 @@ from .._engine.options import Form
 from .._engine.recorded_outputs import Returns
 from .._engine.scope import Scope, current
 from .._errors import OutcomeUnknown, Permanent
-from .._protocol import replay_worker
+from .._protocol import replay_worker, verdicts
 from .._serialization.values import encode
 from .._support.callables import signature
+from .mcp_proofs import is_output_refused, rules_out_doubt
 
 _HINTS = "_crane_hints"
 _CLASS = "$class"
 _MOST_PAGES = 100
-# The client's own codes for a closed connection and a timeout. The call may have had its effect.
-_UNANSWERED = (-32000, -32001, 408)
 
 
 class McpRefusal(Permanent):
-    """The server has answered with an error of the protocol, which is the attribute `error`."""
+    """The server or the tool has refused the call with an error of the protocol, which is the attribute `error`."""
 
 
 class McpFailure(Exception):
-    """The call has got no answer. The attribute `error` has the client's reason."""
+    """The call has failed in a way that leaves its outcome open. The attribute `error` has the client's reason."""
 
 
 def applies() -> bool:
@@ -89,14 +88,30 @@ def _options(hints: dict[str, Any]) -> dict[str, bool]:
 
 async def _body(form: Form, call_tool: Callable[[], Awaitable[Any]]) -> Any:
     try:
-        return await call_tool()
+        result = await call_tool()
     except _error_class() as raised:
         error = raised.error.model_dump(mode="json", exclude_none=True)
-        if error["code"] in _UNANSWERED and form.is_once:
+        is_refused = rules_out_doubt(raised, error["code"])
+        if form.is_once and not is_refused:
             raise OutcomeUnknown(error["message"]) from raised
-        failure = (McpFailure if error["code"] in _UNANSWERED else McpRefusal)(error["message"])
+        failure = (McpRefusal if is_refused else McpFailure)(error["message"])
         vars(failure)["error"] = error
         raise failure from None
+    except Exception as raised:
+        if rules_out_doubt(raised, None):
+            verdicts.deny_effect(raised)
+        elif form.is_once:
+            raise OutcomeUnknown(str(raised) or type(raised).__name__) from raised
+        raise
+    if form.is_once and is_output_refused(text := _error_text(result)):
+        raise OutcomeUnknown(text)
+    return result
+
+
+def _error_text(result: Any) -> str:
+    """The text of a failed result. Version 2 of the package has renamed its flag."""
+    has_failed = getattr(result, "is_error", False) or getattr(result, "isError", False)
+    return "\n".join(part.text for part in result.content if part.type == "text") if has_failed else ""
 
 
 def _as_mcp_error(failure: Exception) -> Exception:

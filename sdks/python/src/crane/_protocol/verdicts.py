@@ -17,6 +17,8 @@ from .ledger import failed
 RECORDED = "__crane_recorded__"
 """The attribute of an exception that was built from the record. Its value is the recorded cause, or `None`."""
 
+_WITHOUT_EFFECT = "__crane_without_effect__"
+
 UnknownOutcome = tuple[ReportedCause, str]
 """The cause and the text of a recorded error that says that its call may have had an effect."""
 
@@ -54,6 +56,8 @@ def judge(error: BaseException, is_once: bool, reconciles: bool = False) -> Fail
     # In a group, or from an inner call, it says nothing of what the rest of the body has done.
     if isinstance(error, NoEffect) and not is_recorded(error):
         return Failure.caused("transient", "no_effect", message, error.retry_after)
+    if _WITHOUT_EFFECT in vars(error) and not is_recorded(error):
+        return Failure.caused("transient", "no_effect", message)
     # The words of another service must not pass for the verdict.
     message = escaped_message(message, type(error).__name__)
     if any(isinstance(one, OutcomeUnknown) and not is_recorded(one) for one in inside):
@@ -65,6 +69,11 @@ def judge(error: BaseException, is_once: bool, reconciles: bool = False) -> Fail
     pause = next((one.retry_after for one in inside if isinstance(one, Transient) and one.retry_after), None)
     is_unknown = is_once and not isinstance(error, Transient) and _is_unanswered(error)
     return Failure.caused("transient", "outcome_unknown" if is_unknown else None, message, pause)
+
+
+def deny_effect(error: BaseException) -> None:
+    """Gives a library's error the meaning of `NoEffect`. It keeps its class, by which the caller catches it."""
+    vars(error)[_WITHOUT_EFFECT] = True
 
 
 def with_inner_cause(failure: Failure, error: BaseException, met: Iterable[UnknownOutcome] = ()) -> Failure:
