@@ -282,10 +282,12 @@ def test_warns_that_budget_of_step_limits_nothing_inside():
 def test_a_key_that_spells_a_parameter_warns(line: str, caplog: pytest.LogCaptureFixture):
     def chat(user: str) -> None: ...
 
-    for key in ("user", "a/{user}", "input.user", "${input.user}", "users", "a/user"):
+    slips = ["user", "a/{user}", "input.user", "{usr}", "claim-{usr}"]
+    for key in (*slips, "${input.user}", "users", "a/user", "a{}"):
         settings: Any = {line: {"key": key}}
         crane.Worker().workflow(**settings)(chat)
-    assert [message.split('"')[3] for message in caplog.messages] == ["user", "a/{user}", "input.user"]
+    assert [message.split('"')[3] for message in caplog.messages] == slips
+    assert caplog.messages[-1].endswith('"usr" is not a parameter, so write ${input.NAME} with one of them (user)')
 
 
 @pytest.mark.parametrize(("setting", "more"), [("thread", {}), ("concurrency", {"limit": 1})])

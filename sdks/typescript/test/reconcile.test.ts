@@ -3,7 +3,7 @@
 import assert from 'node:assert/strict'
 import { EventEmitter, once } from 'node:events'
 import { describe, it } from 'node:test'
-import { current, type Finding, NoEffect, step, Worker } from 'crane-runtime'
+import { current, type Finding, NoEffect, Permanent, step, Worker } from 'crane-runtime'
 import { server } from 'crane-runtime/testing'
 import { z } from 'zod'
 import { prepare, until } from './flows.js'
@@ -121,6 +121,31 @@ describe('the look-up of a step', () => {
     // @ts-expect-error -- a step with a result needs more than a yes
     step('exists', transfer, { reconcile: () => true })
   })
+})
+
+it('does not say that a call in doubt has failed when it has lost Promise.race', async () => {
+  for (const [error, words] of [
+    [new Error('500'), 'is in doubt'],
+    [new Permanent('declined'), 'has failed'],
+  ] as const) {
+    const bank = new EventEmitter()
+    const { claim, paid } = newClaim(
+      () => ({ id: 'found' }),
+      () => once(bank, 'answer').then(fail(error)),
+    )
+    const handle = await start(async (ctx) => {
+      await Promise.race([targets.step({ claim }), ctx.signal('deadline')])
+      setImmediate(() => bank.emit('answer'))
+    })
+    await until(() => paid.length)
+    await handle.signal('deadline')
+    await handle.result()
+    const warnings = (await warningsOf(client, handle)).filter((warning) => warning.startsWith('unawaited'))
+    assert.deepEqual(
+      warnings.map((warning) => /(is in doubt|has failed),/.exec(warning)?.[1]),
+      [words],
+    )
+  }
 })
 
 it('records an abandoned payment that ends together with the last step', async () => {

@@ -132,6 +132,8 @@ export class Call {
   hasRun = false
   /** Whether the latest attempt of its body has failed. */
   hasFailed = false
+  /** Whether it runs at most once, and that failure leaves open whether it has had its effect. */
+  isInDoubt = false
   /** The wait that goes on in its place, after a signal that it could not take. */
   successor: Call | undefined
   /** Set if its signal has gone back while a schema was checking it: what its promise is rejected with. */

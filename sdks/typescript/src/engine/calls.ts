@@ -2,7 +2,7 @@
 
 import { causeOf, expectsFlag, unknownCallOption } from '../compat.js'
 import { CraneError, misuses, Permanent } from '../errors.js'
-import type { UnknownOutcome } from '../protocol/verdicts.js'
+import { leavesDoubt, type UnknownOutcome } from '../protocol/verdicts.js'
 import { decode } from '../serialization/decode.js'
 import { isSignal, renewInterrupt } from '../serialization/langchain.js'
 import type { Attempt } from './attempt.js'
@@ -203,6 +203,7 @@ export class Calls {
       result.late = this.attempt.bodies.asLate(scope, outcome)
       this.attempt.outbox.push(result)
       call.hasFailed = 'failure' in outcome
+      call.isInDoubt = isUnique && 'failure' in outcome && leavesDoubt(outcome.failure)
       if ('failure' in outcome) {
         if (call.scope.isOver) checkLateFailure(call)
         result.json = `${head},"error":${this.attempt.encodeError(outcome.failure)}}`

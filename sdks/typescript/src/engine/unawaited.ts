@@ -43,7 +43,10 @@ export function review(scope: Scope): void {
 }
 
 function warnOfUnhandled(call: Call): void {
-  const problem = 'has failed, and nothing has handled its error'
+  const isInDoubt = call.end ? call.end.error?.kind === 'outcome_unknown' : call.isInDoubt
+  const problem = isInDoubt
+    ? 'is in doubt, and the code has gone on without its outcome'
+    : 'has failed, and nothing has handled its error'
   warn(call.scope, 'unawaited', `a call of ${nameOf(call.request)} ${problem}; ${ADVICE}`, call.step)
 }
 

@@ -235,14 +235,21 @@ function keyed<T>(option: T | string, fields: object | undefined, place: string)
   )
 }
 
-/** Warns of a key that spells a field of the input without an expression. */
+/** Warns of a key without an expression that spells a field of the input, or has any other name in braces. */
 function warnOfConstantKey(name: string, key: unknown, fields: object = {}): void {
   if (typeof key !== 'string' || key.includes('${')) return
+  const warn = (advice: string) => {
+    const problem = `has no expression, so all runs share it; ${advice}`
+    process.emitWarning(new ReplayWarning(`the key "${key}" of workflow "${name}" ${problem}`, 'constant_key'))
+  }
   for (const [, bare, marked] of key.matchAll(/^(?!input\.)(\w+)(?:\.[\w.]+)?$|(?:[{$] *|\binput\.)+(\w+)/g)) {
     const field = (bare ?? marked)!
-    const problem = `has no expression, so all runs share it; write \${input.${field}} in it`
-    if (!Object.hasOwn(fields, field)) continue
-    process.emitWarning(new ReplayWarning(`the key "${key}" of workflow "${name}" ${problem}`, 'constant_key'))
+    if (Object.hasOwn(fields, field)) warn(`write \${input.${field}} in it`)
+  }
+  for (const [, field] of key.matchAll(/\{ *(?:input\.)?(\w+)[\w.]* *\}/g)) {
+    if (Object.hasOwn(fields, field!)) continue
+    const known = Object.keys(fields).join(', ') || 'it has none'
+    warn(`"${field}" is not a field of its input, so write \${input.NAME} with one of them (${known})`)
   }
 }
 

@@ -2,7 +2,7 @@
 
 import inspect
 import re
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Callable, Iterator, Mapping, Sequence
 from typing import Any, Literal, TypedDict, get_args
 
 from .._engine.attempt import Attempt
@@ -137,12 +137,11 @@ class Definition(Tool[..., Any]):
         key = str(line.get("key")) if hasattr(line, "get") else ""
         if "${" in key or "constant_key" in self.quiet:
             return
-        for name in self.declaration["input_schema"].get("properties", ()) if key else ():
-            if re.search(rf"^{re.escape(name)}(\.[\w.]+)?$|([{{$] *|\binput\.){re.escape(name)}\b", key):
-                problem = f'the key "{key}" has no expression, so all runs share it; write ${{input.{name}}} in it'
-                log.warning(
-                    'workflow "%s" at %s has the warning constant_key: %s', self.name, frames.users_place(), problem
-                )
+        for advice in _advice_on_key(key, list(self.declaration["input_schema"].get("properties", ()))):
+            problem = f'the key "{key}" has no expression, so all runs share it; {advice}'
+            log.warning(
+                'workflow "%s" at %s has the warning constant_key: %s', self.name, frames.users_place(), problem
+            )
 
     def _is_context(self, parameter: inspect.Parameter, hint: Any) -> bool:
         if super()._is_context(parameter, hint):
@@ -154,6 +153,17 @@ class Definition(Tool[..., Any]):
 
     def _problems(self) -> list[str]:
         return [] if self.is_unbound_method else super()._problems()
+
+
+def _advice_on_key(key: str, parameters: list[str]) -> Iterator[str]:
+    """What to change in a key without an expression that spells a parameter, or has any other name in braces."""
+    for name in parameters:
+        if re.search(rf"^{re.escape(name)}(\.[\w.]+)?$|([{{$] *|\binput\.){re.escape(name)}\b", key):
+            yield f"write ${{input.{name}}} in it"
+    for name in re.findall(r"\{ *(?:input\.)?(\w+)[\w.]* *\}", key):
+        if name not in parameters:
+            known = ", ".join(parameters) or "it has none"
+            yield f'"{name}" is not a parameter, so write ${{input.NAME}} with one of them ({known})'
 
 
 def _key_of(function: Callable[..., Any], setting: str, parameter: str) -> str:
