@@ -4,11 +4,13 @@
 //!   Worker::run ──> session ──┬── one poll, always open ──> tasks ──> call: input, handler, timeout
 //!                             └── one report at a time <────── results <──┘
 //!                   delivery: timeouts, and results that are large, stuck or late, each on its own
+//!                   lease: whether a task may still begin
 //!                   nodes: repeats each request, at another node if there is one
 //! ```
 
 mod call;
 mod delivery;
+mod lease;
 mod nodes;
 mod session;
 

@@ -1,10 +1,14 @@
-"""`crane work` loses no result to an outage between it and its nodes."""
+"""`crane work` loses no result to an outage between it and its nodes, and begins no task after its lease."""
 
+import os
+import signal
+import threading
 import time
 from collections.abc import Iterator
 from contextlib import contextmanager
 from pathlib import Path
 
+import pytest
 from kit import Node, Process, Relay, Request, Response, Server, eventually, program
 
 PAY = "echo paid >>ledger; until [ -e gate ]; do sleep 0.05; done; echo 7"
@@ -85,3 +89,40 @@ def test_a_result_passes_silent_nodes_on_its_way_to_one_that_takes_it(tmp_path: 
         silent.urls = [swallowed.url]
         silent.restore()
         assert {request.path for request in eventually(lambda: swallowed.requests)} == {"/api/v1/health/live"}
+
+
+@pytest.mark.parametrize("is_given_up", [True, False])
+def test_a_woken_worker_begins_a_task_only_if_the_node_gives_it_again(tmp_path: Path, is_given_up: bool):
+    """The worker is told of a short lease, and is paused before the response with its first task."""
+
+    def pause_at_task(request: Request) -> Response:
+        answer = node.api(request.method, request.path.removeprefix("/api/v1"), request.json)
+        if answer.get("tasks") and not has_stopped.is_set():
+            os.kill(worker.process.pid, signal.SIGSTOP)
+            os.waitpid(worker.process.pid, os.WUNTRACED)
+            has_stopped.set()
+        # A worker must not depend on being told to stop, which may come too late.
+        return Response.json(
+            answer | {"heartbeat_ms": 300, "nodes": [], "stop": []} if "heartbeat_ms" in answer else answer
+        )
+
+    def submit(name: str) -> str:
+        return node.api("POST", "/runs", {"plan": {"steps": [{"id": "a", "tool": "pay", "input": name}]}})["run_id"]
+
+    has_stopped = threading.Event()
+    with Node() as node, Server(pause_at_task) as proxy:
+        options = ["--tool", "pay", "--not-idempotent", "--lease", "300s", "--timeout", "300s", "--server", proxy.url]
+        with Process(
+            tmp_path, program(), "work", *options, "--", "sh", "-c", f"cat >>{tmp_path}/ledger; echo 7"
+        ) as worker:
+            worker.printed("serving")
+            first = submit("first")
+            eventually(has_stopped.is_set)
+            time.sleep(1)
+            if is_given_up:
+                node.api("DELETE", f"/runs/{first}")
+                node.until(first, "cancelled")
+            os.kill(worker.process.pid, signal.SIGCONT)
+            for run in [submit("second")] + [first] * (not is_given_up):
+                assert node.until(run, "completed", "failed").get("result") == 7
+    assert (tmp_path / "ledger").read_text().count("first") == (not is_given_up)

@@ -12,6 +12,7 @@ use futures_util::future::BoxFuture;
 use tokio::sync::Semaphore;
 use tokio::time::{Instant, timeout};
 
+use super::lease::{Lease, Moment};
 use super::nodes::Nodes;
 use crate::request::BufferedResponse;
 use crate::{Client, Error};
@@ -25,6 +26,8 @@ pub(super) enum Ending {
     InTime(TaskOutcome),
     /// The timeout passed. A handler that blocks its thread may still have returned an outcome, too late.
     TimedOut(Option<TaskOutcome>),
+    /// The handler was not called, because the task's lease may have run out.
+    NotBegun,
 }
 
 /// What all tasks of a worker share.
@@ -34,6 +37,7 @@ pub(super) struct Calls {
     /// Limits how many handlers run at once. Too many tasks can arrive if a report of free slots crosses a response
     /// that carries tasks.
     places: Semaphore,
+    pub(super) lease: Lease,
 }
 
 impl Calls {
@@ -43,11 +47,12 @@ impl Calls {
             nodes,
             handler,
             places,
+            lease: Lease::new(),
         })
     }
 
-    /// Executes a task. Its timeout starts once the input is available.
-    pub(super) async fn carry_out(self: Arc<Self>, mut task: Task) -> Ending {
+    /// Executes a task whose poll was sent at `asked_at`. Its timeout starts once the input is available.
+    pub(super) async fn carry_out(self: Arc<Self>, mut task: Task, asked_at: Moment) -> Ending {
         if task.input.is_none() && task.input_bytes.is_some() {
             match self.download(&task.task).await {
                 Ok(input) => task.input = Some(input),
@@ -59,14 +64,21 @@ impl Calls {
         }
         task.input.get_or_insert_with(Json::null);
         let (begun, limit) = (Instant::now(), Duration::from_millis(task.timeout_ms));
-        match timeout(limit, self.call(task)).await {
-            Ok(outcome) if begun.elapsed() <= limit => Ending::InTime(outcome),
-            late => Ending::TimedOut(late.ok()),
+        let calling = async {
+            let _place = self.places.acquire().await;
+            match self.lease.covers(asked_at) {
+                true => Some(self.call(task).await),
+                false => None,
+            }
+        };
+        match timeout(limit, calling).await {
+            Ok(None) => Ending::NotBegun,
+            Ok(Some(outcome)) if begun.elapsed() <= limit => Ending::InTime(outcome),
+            late => Ending::TimedOut(late.ok().flatten()),
         }
     }
 
     async fn call(&self, task: Task) -> TaskOutcome {
-        let _place = self.places.acquire().await;
         let call = AssertUnwindSafe(async move { (self.handler)(task).await });
         let panic = match call.catch_unwind().await {
             Ok(outcome) => return outcome.map_err(shortened),

@@ -5,7 +5,7 @@
 
 use std::collections::{HashMap, HashSet, VecDeque};
 use std::pin::pin;
-use std::sync::Arc;
+use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
 use crane_api_types::{TaskResult, WorkRequest, WorkResponse};
@@ -18,10 +18,12 @@ use tokio::time::{Instant, sleep_until};
 use super::LateResult;
 use super::call::{Calls, Ending, TaskOutcome};
 use super::delivery::{self, Delivered};
+use super::lease::Moment;
 use super::nodes::Nodes;
 use crate::Error;
 
-type Exchange = BoxFuture<'static, Result<WorkResponse, Error>>;
+/// Gives the response, and when the request was sent that it answers.
+type Exchange = BoxFuture<'static, Result<(WorkResponse, Moment), Error>>;
 /// Run, step and tool of a task.
 type Names = (RunId, String, String);
 
@@ -98,7 +100,8 @@ impl Session {
             let due = self.report_at.filter(|_| report.is_terminated());
             tokio::select! {
                 response = &mut poll => {
-                    self.take(response?);
+                    let (response, asked_at) = response?;
+                    self.take(response, asked_at);
                     poll = self.ask();
                 }
                 response = &mut report => self.reported(response)?,
@@ -179,13 +182,18 @@ impl Session {
     }
 
     fn post(&self, request: WorkRequest, limit: Duration) -> Exchange {
-        let nodes = self.nodes.clone();
+        let (nodes, calls) = (self.nodes.clone(), self.calls.clone());
         Box::pin(async move {
+            let sent_at = Mutex::new(Moment::default());
             let sending = nodes.send(|node| {
+                *sent_at.lock().unwrap_or_else(PoisonError::into_inner) = calls.lease.now();
                 let url = node.route(&["work"]);
                 node.0.http.post(url).json(&request).timeout(limit)
             });
-            sending.await
+            let response: WorkResponse = sending.await?;
+            let sent_at = *sent_at.lock().unwrap_or_else(PoisonError::into_inner);
+            calls.lease.renew(sent_at, heartbeat_of(&response));
+            Ok((response, sent_at))
         })
     }
 
@@ -203,12 +211,12 @@ impl Session {
         let earliest = Instant::now() + limits::WORKER_PAUSE;
         let asking = self.post(request, wait + self.heartbeat);
         Box::pin(async move {
-            let response = asking.await?;
+            let (response, asked_at) = asking.await?;
             // A node that is shutting down answers at once, so pause to avoid a busy loop.
             if response.tasks.is_empty() && response.stop.is_empty() {
                 sleep_until(earliest).await;
             }
-            Ok(response)
+            Ok((response, asked_at))
         })
     }
 
@@ -252,7 +260,7 @@ impl Session {
                 for result in &sent {
                     self.acknowledged(result, &response);
                 }
-                self.take(response);
+                self.follow(&response);
             }
             Some(Err(error)) if sent.is_empty() => return Err(error),
             // A result that the node does not accept, or cannot store now, must not hold up the others.
@@ -315,21 +323,29 @@ impl Session {
         });
     }
 
-    fn take(&mut self, mut response: WorkResponse) {
-        self.heartbeat = Duration::from_millis(response.heartbeat_ms).max(limits::WORKER_PAUSE);
-        self.nodes.learn(&response.nodes);
+    /// Applies the response to a poll. If that has taken a whole lease, the next poll omits its tasks, and so gets them
+    /// again unless the node has given them up.
+    fn take(&mut self, mut response: WorkResponse, asked_at: Moment) {
+        let is_covered = self.calls.lease.covers(asked_at);
         for task in std::mem::take(&mut response.tasks) {
-            if self.holding().all(|held| *held != task.task) {
+            if is_covered && self.holding().all(|held| *held != task.task) {
                 let names = (task.run_id, task.step.clone(), task.tool.clone());
                 let (key, name) = (task.task.clone(), task.task.clone());
-                let call = self.calls.clone().carry_out(task);
+                let call = self.calls.clone().carry_out(task, asked_at);
                 let running = self
                     .tasks
                     .spawn(call.map(move |ending| (name, names, ending)));
                 self.running.insert(key, running);
             }
         }
-        self.stop(&response);
+        self.follow(&response);
+    }
+
+    /// Applies what any response may have.
+    fn follow(&mut self, response: &WorkResponse) {
+        self.heartbeat = heartbeat_of(response);
+        self.nodes.learn(&response.nodes);
+        self.stop(response);
     }
 
     /// Aborts the tasks that the node wants stopped. A result that already exists is still sent, since the node keeps
@@ -351,6 +367,8 @@ impl Session {
             Ending::InTime(outcome) if is_held => return self.enqueue(task, names, outcome),
             Ending::InTime(outcome) => (Some(outcome), "stale"),
             Ending::TimedOut(late) => (late, "timeout"),
+            // The next poll omits it.
+            Ending::NotBegun => return,
         };
         if is_held {
             self.timed_out.insert(task.clone());
@@ -380,4 +398,8 @@ impl Session {
             false => self.finished.push_back(result),
         }
     }
+}
+
+fn heartbeat_of(response: &WorkResponse) -> Duration {
+    Duration::from_millis(response.heartbeat_ms).max(limits::WORKER_PAUSE)
 }

@@ -158,9 +158,9 @@ export class Attempt {
   }
 
   /** Runs the body of a step. */
-  start(call: Call, start: Start): void {
+  start(call: Call, start: Start, isCovered: () => boolean): void {
     this.record.enter(start.id)
-    this.bodies.runStep(call, start)
+    this.bodies.runStep(call, start, isCovered)
   }
 
   /** Listens to a signal, which may outlive the run, until the attempt is closed or the returned function is called. */

@@ -1,7 +1,7 @@
 // Runs the user's code of one attempt: the function itself, and the bodies of its steps.
 
 import { inspect } from 'node:util'
-import { Transient } from '../errors.js'
+import { NoEffect, Transient } from '../errors.js'
 import { describe } from '../protocol/causes.js'
 import { type Failure, invalid, type LateResult, shortened } from '../protocol/messages.js'
 import { trace } from '../protocol/traces.js'
@@ -89,7 +89,8 @@ export class Bodies {
     void this.#run(this.attempt.root, code)
   }
 
-  runStep(call: Call, start: Start): void {
+  /** `isCovered` says whether the worker's lease has certainly lasted since it asked for this start. */
+  runStep(call: Call, start: Start, isCovered: () => boolean): void {
     const { body } = call.request
     if (!body || this.#steps.has(start.id)) return
     const step: Running = { call, start, scope: new Scope(this.attempt, call, start) }
@@ -106,7 +107,9 @@ export class Bodies {
     if (timeoutMs !== undefined && timeoutMs <= LONGEST_TIMER_MS && !body.isTransaction) {
       step.timer = setTimeout(() => this.timeOut(step.scope), timeoutMs)
     }
-    step.returned = inCopyOf(call.context!, () => this.#run(step.scope, body))
+    // The lease was good when the start arrived, but a step before this one may have blocked the loop since.
+    const code = body.isIdempotent || isCovered() ? body : { ...body, run: () => Promise.reject(notBegun(call)) }
+    step.returned = inCopyOf(call.context!, () => this.#run(step.scope, code))
   }
 
   /** Ends the running attempt of a step, whose body may go on. */
@@ -306,4 +309,8 @@ export class Bodies {
     const who = scope.start ? `step ${scope.start.step}` : `workflow ${task.tool}`
     surroundings.log(`${level}${who} of run ${task.run_id} ${what}`)
   }
+}
+
+function notBegun({ request }: Call): Error {
+  return new NoEffect(`${nameOf(request)} did not begin, because its worker was paused or cut off for a whole lease`)
 }

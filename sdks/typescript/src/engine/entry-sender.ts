@@ -5,6 +5,7 @@ import { ApiError } from '../errors.js'
 import { backoff, type Endpoint, jsonOf, type Request } from '../http/endpoint.js'
 import type { Nodes } from '../http/nodes.js'
 import { isForeign, isOutage, unrecognized } from '../http/outages.js'
+import { type Lease, leaseTime } from '../protocol/lease.js'
 import type { AsyncContext } from '../support/detached.js'
 import type { Answer } from './wire.js'
 
@@ -19,7 +20,8 @@ const BYTES_PER_MS = 100
 export interface EntrySource {
   /** Whether the entry need not be repeated. */
   readonly isOver: boolean
-  answered(answer: Answer): void
+  /** `isCovered` says whether the lease has certainly lasted since the entry was sent. */
+  answered(answer: Answer, isCovered: () => boolean): void
   /** The node will never take this entry. */
   refused(error: Error): void
 }
@@ -43,6 +45,7 @@ export class EntrySender {
   constructor(
     readonly nodes: Nodes,
     session: string,
+    readonly lease: Lease,
     /** The worker's, since the requests and their answers belong to none of the functions. */
     readonly context: AsyncContext,
   ) {
@@ -94,6 +97,8 @@ export class EntrySender {
     // Behind a load balancer, only another connection leads to another node.
     const headers = detour && { connection: 'close' }
     const request = { method: 'POST', path: '/work/calls', headers, body, timeoutMs }
+    const sentAt = leaseTime()
+    const isCovered = () => this.lease.covers(sentAt)
     let answers: Answer[]
     this.#open++
     try {
@@ -109,8 +114,10 @@ export class EntrySender {
     this.#schedule()
     for (const [index, answer] of answers.entries()) {
       const entry = entries[index]!
-      if (answer.status !== 'later') entry.source.answered(answer)
-      else void this.#putOff(entry, node)
+      if (answer.status === 'later') void this.#putOff(entry, node)
+      // The node may have given these steps up meanwhile. The answer to a repeat tells.
+      else if (answer.start?.length && !isCovered()) this.#post(entry)
+      else entry.source.answered(answer, isCovered)
     }
   }
 

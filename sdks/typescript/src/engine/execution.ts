@@ -107,7 +107,7 @@ export class Execution implements EntrySource, Evictable {
     this.host.onOver(this, isReleased)
   }
 
-  answered(answer: Answer): void {
+  answered(answer: Answer, isCovered: () => boolean): void {
     const entry = this.#entry!
     this.#entry = undefined
     if (answer.unrecorded_tools) this.host.logUnrecorded(this.attempt, answer.unrecorded_tools)
@@ -118,7 +118,7 @@ export class Execution implements EntrySource, Evictable {
     this.#after = answer.after ?? this.#after
     this.#isReading = !!answer.more
     if (answer.rehearsal) this.#rehearse()
-    if (this.#hasBegun) this.#apply(entry, answer)
+    if (this.#hasBegun) this.#apply(entry, answer, isCovered)
     else {
       for (const item of answer.record ?? []) {
         this.attempt.record.load(item)
@@ -313,7 +313,7 @@ export class Execution implements EntrySource, Evictable {
     this.host.entrySender.send(entry.encode(JSON.stringify(this.task.task), ++this.#n, this.#after, hasDrops), this)
   }
 
-  #apply(entry: Entry, { status, record = [], start = [], ready = [] }: Answer): void {
+  #apply(entry: Entry, { status, record = [], start = [], ready = [] }: Answer, isCovered: () => boolean): void {
     const attempt = this.attempt
     const calls = new Map<string, Call>()
     const results = new Map<string, Result>()
@@ -347,7 +347,7 @@ export class Execution implements EntrySource, Evictable {
     }
     for (const one of start) {
       const call = calls.get(one.id)
-      if (call) attempt.start(call, one)
+      if (call) attempt.start(call, one, isCovered)
     }
     if (attempt.record.due) for (const call of calls.values()) attempt.calls.cancelUnstarted(call)
     for (const id of ready) attempt.calls.ready(id)

@@ -5,6 +5,7 @@ import { lookUpTool } from '../compat.js'
 import { ApiError, embeddedUrls, Unrecognized } from '../errors.js'
 import { endpoints, path } from '../http/endpoint.js'
 import { Nodes } from '../http/nodes.js'
+import { Lease } from './lease.js'
 import { Ledger } from './ledger.js'
 import { type Command, LOOK_UP_SLOTS, type Notice, type Setup } from './messages.js'
 import { Session } from './session.js'
@@ -25,12 +26,12 @@ interface SessionState {
 export function obey(port: MessagePort): void {
   let state: SessionState
   port.on('message', (command: Command) => {
-    if (command.type === 'start') state = start(command.setup, port)
+    if (command.type === 'start') state = start(command.setup, new Lease(command.lease), port)
     else if (state.session) handle(state.session, command, state)
   })
 }
 
-function start(setup: Setup, port: MessagePort): SessionState {
+function start(setup: Setup, lease: Lease, port: MessagePort): SessionState {
   const own: SessionState = {
     isOver: false,
     send(notice) {
@@ -38,7 +39,7 @@ function start(setup: Setup, port: MessagePort): SessionState {
       own.isOver ||= notice.type === 'closed'
     },
   }
-  serve(setup, own).catch((error: unknown) => {
+  serve(setup, lease, own).catch((error: unknown) => {
     // An error loses its class on the way between threads.
     if (error instanceof ApiError) {
       own.send({ type: 'refused', status: error.status, body: error.body, declaring: own.declaring })
@@ -84,7 +85,7 @@ function handle(main: Session, command: Command, { lookUps, send }: SessionState
   }
 }
 
-async function serve(setup: Setup, own: SessionState): Promise<void> {
+async function serve(setup: Setup, lease: Lease, own: SessionState): Promise<void> {
   const { send } = own
   // A process whose event loop is blocked does not see the pipe to its parent close.
   if (setup.parent) setInterval(() => process.ppid === setup.parent || process.kill(process.pid, 'SIGKILL'), PARENT_MS)
@@ -96,7 +97,7 @@ async function serve(setup: Setup, own: SessionState): Promise<void> {
   const newRuns = refusesNewRuns ? { new_runs: false } : {}
   const identity = { worker: setup.name, session: setup.session, group: setup.group, tools, ...newRuns }
   const ledger = new Ledger(identity, setup.slots, setup.workflowSlots, version)
-  const session = (own.session = new Session(nodes, ledger, send))
+  const session = (own.session = new Session(nodes, ledger, send, lease))
   if (setup.lookUps.length) {
     const names = setup.lookUps.map(lookUpTool)
     const looking = { worker: setup.name, session: `${setup.session}.0`, group: setup.group, tools: names }

@@ -106,7 +106,7 @@ export interface Outcome {
   ifLate?: string
   /** The step and the run, if the call is not idempotent. */
   once?: string
-  /** Whether the node has ended the attempt before its body, so that the task needs no result. */
+  /** Whether the body has not begun and the task needs no result: the node has ended it, or may have given it up. */
   isReturned?: boolean
 }
 
@@ -125,7 +125,7 @@ export interface LateResult extends Pick<Outcome, 'output' | 'once'> {
 
 /** A message to the session's thread. */
 export type Command =
-  | { type: 'start'; setup: Setup }
+  | { type: 'start'; setup: Setup; lease: BigInt64Array }
   | ({ type: 'finish'; task: string } & Outcome)
   | { type: 'progress'; task: string; item: string }
   | { type: 'leave'; task: string; isReleased: boolean; isWorking?: boolean }
@@ -137,10 +137,10 @@ export type Command =
   | { type: 'settle' }
   | { type: 'close'; timeoutMs: number }
 
-/** A message from the session's thread. `receivedAt` is on the clock of `Date.now()`. */
+/** A message from the session's thread. `receivedAt` is on the clock of `Date.now()`, `askedAt` on that of leases. */
 export type Notice =
   | { type: 'ready' }
-  | { type: 'tasks'; tasks: Task[]; receivedAt: number }
+  | { type: 'tasks'; tasks: Task[]; receivedAt: number; askedAt: number }
   | { type: 'stop'; task: string; reason: string }
   | { type: 'news'; tasks: string[] }
   | { type: 'receipt'; task: string; call: string }

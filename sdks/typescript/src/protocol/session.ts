@@ -13,6 +13,7 @@ import { isForeign, isOutage, unrecognized } from '../http/outages.js'
 import { decode } from '../serialization/decode.js'
 import { Wakeup } from '../support/wakeup.js'
 import { LateResults, logUnkept } from './late-results.js'
+import { type Lease, leaseTime } from './lease.js'
 import type { Batch, Ledger } from './ledger.js'
 import { explain, invalid, type LateResult, type Notice, type Outcome, shortened } from './messages.js'
 import type { Task, WorkResponse } from './messages.js'
@@ -55,6 +56,8 @@ export class Session {
     readonly nodes: Nodes,
     readonly ledger: Ledger,
     readonly send: (notice: Notice) => void,
+    /** Missing for look-ups, which may begin late. */
+    readonly lease?: Lease,
   ) {
     this.late = new LateResults(nodes, (task) => ledger.stop(task))
   }
@@ -232,6 +235,7 @@ export class Session {
     const node = (batch.results.size && this.#detour) || this.nodes.current
     timeoutMs += Math.floor(batch.body.length / BYTES_PER_MS)
     const request = { method: 'POST', path: '/work', body: batch.body, headers: this.ledger.headers, timeoutMs }
+    const sentAt = leaseTime()
     let response: WorkResponse
     try {
       const { status, json } = await node.request(request)
@@ -247,11 +251,12 @@ export class Session {
       return undefined
     }
     this.nodes.succeeded(node)
-    this.#apply(batch, response)
+    this.lease?.renew(sentAt, response.heartbeat_ms)
+    this.#apply(batch, response, sentAt)
     return response
   }
 
-  #apply(batch: Batch, response: WorkResponse): void {
+  #apply(batch: Batch, response: WorkResponse, askedAt: number): void {
     if (batch.results.size) [this.#stuck, this.#detour] = [0, undefined]
     const received = this.ledger.acknowledge(batch, response)
     this.#acknowledged.notify()
@@ -261,8 +266,8 @@ export class Session {
       this.#wakeReporter.notify()
     }
     const tasks = received.filter((task) => 'input' in task)
-    if (tasks.length) this.send({ type: 'tasks', tasks, receivedAt: Date.now() })
-    for (const task of received) if (!('input' in task)) void this.#download(task)
+    if (tasks.length) this.send({ type: 'tasks', tasks, receivedAt: Date.now(), askedAt })
+    for (const task of received) if (!('input' in task)) void this.#download(task, askedAt)
     if (response.news?.length) this.send({ type: 'news', tasks: response.news })
     if (response.nodes && String(response.nodes) !== this.#named) {
       this.#named = String(response.nodes)
@@ -279,11 +284,12 @@ export class Session {
     for (const task of tasks) this.#names.delete(task)
   }
 
-  async #download(task: Task): Promise<void> {
+  async #download(task: Task, askedAt: number): Promise<void> {
     const id = task.task
     try {
       const input = decode(await this.#transfer(id, 'GET', 'input'))
-      if (this.ledger.held.has(id)) this.send({ type: 'tasks', tasks: [{ ...task, input }], receivedAt: Date.now() })
+      if (this.ledger.held.has(id))
+        this.send({ type: 'tasks', tasks: [{ ...task, input }], receivedAt: Date.now(), askedAt })
       else if (task.workflow) this.leave(id, false)
       else this.finish(id, {})
     } catch (error) {

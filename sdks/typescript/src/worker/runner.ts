@@ -6,6 +6,7 @@ import { details } from '../engine/recorded-errors.js'
 import type { ErrorClass } from '../errors.js'
 import type { Nodes } from '../http/nodes.js'
 import { describe } from '../protocol/causes.js'
+import type { Lease } from '../protocol/lease.js'
 import { keeping, type Logger } from '../protocol/logger.js'
 import { type Command, explain, failed, invalid, type Outcome, sendable, shortened } from '../protocol/messages.js'
 import type { Task } from '../protocol/messages.js'
@@ -24,6 +25,8 @@ interface Job {
   task: Task
   /** On the clock of `performance.now()`. */
   deadline: number
+  /** When the question was sent that has brought it, on the clock of leases. */
+  askedAt: number
   timer?: NodeJS.Timeout
   controller: AbortController
   isCancelled?: boolean
@@ -38,6 +41,8 @@ type Untimed = (request: () => Promise<void>) => Promise<void>
 /** What a runner needs from its worker. */
 export interface Tools {
   slots: number
+  /** Missing for look-ups, which may begin late. */
+  lease?: Lease
   call(task: Task, context: ToolContext, nodes: Nodes, isOver: () => boolean, untimed: Untimed): Promise<unknown>
   isIdempotent(tool: string): boolean
   errors: ErrorClass[]
@@ -63,13 +68,13 @@ export class Runner {
   }
 
   /** Starts tasks. */
-  start(tasks: Task[], receivedAt: number): void {
+  start(tasks: Task[], receivedAt: number, askedAt: number): void {
     if (this.#isClosing) return
     const delay = Math.max(0, Date.now() - receivedAt)
     if (delay > 1_000) this.tools.log(`tasks start ${delay} ms late; check whether a tool blocks the event loop`)
     const begun = performance.now() - delay
     for (const task of tasks) {
-      const job = { task, deadline: begun + task.timeout_ms, controller: new AbortController() }
+      const job = { task, deadline: begun + task.timeout_ms, askedAt, controller: new AbortController() }
       this.#jobs.set(task.task, job)
       this.#watch(job)
       if (this.#jobs.size > this.tools.slots) this.#queue.push(job)
@@ -109,6 +114,7 @@ export class Runner {
     const once = this.tools.isIdempotent(tool) ? undefined : `step ${step} of run ${run_id}`
     const isOver = () => job.isCancelled || !this.#jobs.has(task)
     try {
+      this.#checkLease(job)
       const context = this.#context(job)
       const untimed: Untimed = (request) => this.#untimed(job, context, request)
       const value = await this.tools.call(job.task, context, this.tools.texts.nodes, isOver, untimed)
@@ -140,6 +146,15 @@ export class Runner {
       Object.assign(context, { deadline: context.deadline + Math.floor(waited) })
       this.#watch(job)
     }
+    this.#checkLease(job)
+  }
+
+  /**
+   * Any task is checked, since a plan or an undo can make the call of any tool at most once. The next question omits a
+   * returned task, which comes again if the node still counts on this worker for it.
+   */
+  #checkLease({ askedAt }: Job): void {
+    if (this.tools.lease?.covers(askedAt) === false) throw new Returned()
   }
 
   readonly #watch = (job: Job): void => {

@@ -8,7 +8,8 @@ import { endpoints } from '../http/endpoint.js'
 import { Nodes, restartedByKit } from '../http/nodes.js'
 import { installForWorker } from '../patches/install.js'
 import { logUnkept } from '../protocol/late-results.js'
-import { type Command, LOOK_UP_SLOTS, type Notice, type Setup, type Task } from '../protocol/messages.js'
+import { Lease } from '../protocol/lease.js'
+import { type Command, LOOK_UP_SLOTS, type Notice, type Setup } from '../protocol/messages.js'
 import { isReplayWorker, strayTask } from '../protocol/replay-worker.js'
 import { explained, returnThread, takeThread } from '../protocol/session-threads.js'
 import { TextSender } from '../protocol/text-sender.js'
@@ -45,16 +46,17 @@ export class Service {
   ) {
     this.#thread.on('message', (notice: Notice) => this.#handle(notice))
     this.#thread.on('error', (error) => this.#end(explained(error)))
-    this.#send({ type: 'start', setup })
+    const lease = new Lease()
+    this.#send({ type: 'start', setup, lease: lease.shared })
     const send = (command: Command) => this.#send(command)
     const onIdle = () => (this.#stops || this.#isRetired) && this.#changed.notify()
     // Entries, text and files go out from this thread. The session's thread logs what is unreachable.
     const nodes = (this.#nodes = new Nodes(endpoints(setup), () => {}, true))
     const texts = (this.#texts = new TextSender(nodes, setup.session, hooks.log))
-    this.#runner = new Runner({ ...hooks, slots: setup.slots, texts, send, onIdle })
-    this.#lookUps = new Runner({ ...this.#runner.tools, slots: LOOK_UP_SLOTS })
+    this.#runner = new Runner({ ...hooks, slots: setup.slots, lease, texts, send, onIdle })
+    this.#lookUps = new Runner({ ...this.#runner.tools, slots: LOOK_UP_SLOTS, lease: undefined })
     if (!setup.workflowSlots) return
-    const entries = new EntrySender(nodes, setup.session, hooks.workflows.context)
+    const entries = new EntrySender(nodes, setup.session, lease, hooks.workflows.context)
     this.#host = new Host(hooks.workflows, entries, texts, send, onIdle)
   }
 
@@ -129,7 +131,7 @@ export class Service {
         this.#nodes.current.accepted()
         return this.hooks.onReady?.()
       case 'tasks':
-        return this.#start(notice.tasks, notice.receivedAt)
+        return this.#start(notice)
       case 'news':
         return this.#host?.news(notice.tasks)
       case 'receipt':
@@ -155,16 +157,16 @@ export class Service {
     }
   }
 
-  #start(all: Task[], receivedAt: number): void {
+  #start({ tasks: all, receivedAt, askedAt }: Notice & { type: 'tasks' }): void {
     const stray = isReplayWorker() && all.find(({ workflow }) => !workflow?.replay_of)
     if (stray) {
       this.#error ??= strayTask(stray)
       return this.stop()
     }
     // Look-ups come from a session of their own.
-    if (all[0] && isLookUp(all[0])) return this.#lookUps.start(all, receivedAt)
+    if (all[0] && isLookUp(all[0])) return this.#lookUps.start(all, receivedAt, askedAt)
     const tasks = all.filter(({ workflow }) => !workflow)
-    if (tasks.length) this.#runner.start(tasks, receivedAt)
+    if (tasks.length) this.#runner.start(tasks, receivedAt, askedAt)
     this.#host?.start(all.filter(({ workflow }) => workflow))
   }
 

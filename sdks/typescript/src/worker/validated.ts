@@ -14,7 +14,7 @@ const REQUEST_MS = 30_000
 
 type Fields = Record<string, unknown>
 
-/** The node has ended the attempt before its body, because the validated input needs an approval. */
+/** A task goes back to the node before its body: the validated input needs an approval, or the lease may have run out. */
 export class Returned extends Error {}
 
 /** The validated input as JSON data, if it differs from that of the task where a condition reads it. */

@@ -62,10 +62,10 @@ def apply(execution: "Execution", entry: Entry, answer: dict[str, Any]) -> None:
             return
         pages, execution.pages = execution.pages, []
         answer = {part: [one for page in pages for one in page.get(part, ())] for part in ("record", "start", "ready")}
-    _read(execution, answer)
+    _read(execution, answer, entry.sent_at)
 
 
-def _read(execution: "Execution", answer: dict[str, Any]) -> None:
+def _read(execution: "Execution", answer: dict[str, Any], asked_at: float) -> None:
     attempt = execution.attempt
     items = answer.get("record", ())
     own, host = attempt.definition, attempt.host
@@ -90,7 +90,7 @@ def _read(execution: "Execution", answer: dict[str, Any]) -> None:
             _observe(attempt, item)
     for start in answer.get("start", ()):
         if (call := attempt.calls.by_id.get(start["id"])) and call.body.function and call not in attempt.calls.bodies:
-            running_steps.start(attempt, call, start)
+            running_steps.start(attempt, call, start, asked_at)
     for id in answer.get("ready", ()):
         call = attempt.calls.by_id.get(id)
         # The node has not seen the result that is in the outbox.

@@ -10,7 +10,7 @@ from typing import Any
 
 from pydantic_core import from_json
 
-from .._errors import Error, Transient
+from .._errors import Error, NoEffect, Transient
 from .._http.endpoint import path
 from .._protocol import verdicts
 from .._protocol.failures import Failure
@@ -225,6 +225,7 @@ async def _await_body(call: Call, scope: Scope) -> None:
         assert body
         if scope.facts and not call.form.transaction:
             body = recorded_inputs.restore(scope, body)
+        _check_lease(call, scope)
         try:
             value = await around.call_async(attempt.host.hosting.around_step(), body)
         finally:
@@ -268,6 +269,7 @@ def run(call: Call, scope: Scope, is_with_caller: bool) -> None:
         assert body
         if scope.facts and not call.form.transaction:
             body = recorded_inputs.restore(scope, body)
+        _check_lease(call, scope)
         try:
             value = around.call(scope.attempt.host.hosting.around_step(), body)
         finally:
@@ -296,6 +298,12 @@ def _begin_work(scope: Scope) -> bool:
     with scope.attempt.host.lock:
         scope.attempt.host.returned(scope)
     return False
+
+
+def _check_lease(call: Call, scope: Scope) -> None:
+    """The lease was good when the start arrived, but the body may have waited since, as for a blocked loop."""
+    if call.form.is_once and not scope.attempt.host.lease.covers(scope.asked_at):
+        raise NoEffect(f"{call.form.what} did not begin, because its worker was paused or cut off for a whole lease")
 
 
 def _look_back(call: Call, scope: Scope, variables: contextvars.Context) -> None:

@@ -17,6 +17,7 @@ from .._http.direct import DirectConnection
 from .._http.endpoint import Endpoint
 from .._http.nodes import Nodes
 from .._http.outages import is_foreign, is_outage
+from .._protocol import lease
 from .._serialization.values import encode
 from .._support.detached import start_thread
 from . import answers
@@ -184,7 +185,7 @@ class EntrySender:
         if direct.endpoint is not self._nodes.current:
             self._drop(direct)
         elif batch := self._take():
-            body = self._body(batch)
+            body = self._begin_try(batch)
             if len(body) > _DIRECT_BYTES or _put_off_by(batch):
                 self._repeat(batch)
             elif not direct.send(batch, body):
@@ -246,7 +247,11 @@ class EntrySender:
             self._watched.append(direct)
             direct.watch(self._host.loop, self._on_readable)
 
-    def _body(self, batch: Batch) -> bytes:
+    def _begin_try(self, batch: Batch) -> bytes:
+        """Notes the time in each entry, and returns the body of the request."""
+        sent_at = lease.now()
+        for _, entry in batch:
+            entry.sent_at = sent_at
         return b"%b%b]}" % (self._head, b",".join([entry.body for _, entry in batch]))
 
     def _add_sender(self) -> None:
@@ -308,7 +313,7 @@ class EntrySender:
             node = self._nodes.following(last)
             connection.close()
         while not self._is_closed and not all(attempt.is_over for attempt, _ in batch):
-            connection, body = connection.to(node), self._body(batch)
+            connection, body = connection.to(node), self._begin_try(batch)
             try:
                 replies = _exchange(connection, body, len(batch))
                 self._host.batch(self._accept, connection, batch, replies)
@@ -350,6 +355,9 @@ class EntrySender:
             if answer["status"] == "later":
                 entry.put_off_by = node
                 self._later[attempt] = time.monotonic() + _LATER_SECONDS
+            elif answer.get("start") and not self._host.lease.covers(entry.sent_at):
+                # The node may have given these steps up meanwhile. The answer to a repeat tells.
+                self._repeat([(attempt, entry)])
             else:
                 answers.apply(self._host.executions[attempt.task["task"]], entry, answer)
 

@@ -14,6 +14,7 @@ from typing import Any, Protocol
 
 from .._http.nodes import Nodes
 from .._protocol.late_results import Completed, LateResults
+from .._protocol.lease import Lease
 from .._protocol.text_sender import TextSender
 from .._serialization.outputs import Output
 from .._support import protocols
@@ -44,6 +45,7 @@ class Owner(Protocol):
     """The session that holds the tasks. It is never called under the host's lock."""
 
     late: LateResults
+    lease: Lease
 
     def dismiss(self, ended: list[str], released: list[str]) -> None:
         """Frees the slots of functions. The released ones are offered to other workers."""
@@ -126,6 +128,11 @@ class Host:
         self._nowhere = contextvars.Context()
         hosts.add(self)
         start_thread("crane-clock", self._keep_time)
+
+    @property
+    def lease(self) -> Lease:
+        """The lease of the session. Any thread may ask it."""
+        return self._owner.lease
 
     def receive(self, tasks: list[dict[str, Any]], stops: list[dict[str, str]], news: list[str]) -> None:
         """Applies a response to a poll. On the loop, `proceed` has to follow. Takes the lock."""

@@ -57,6 +57,8 @@ class Entry:
     drops: dict[str, None] | None = None
     put_off_by: Endpoint | None = None
     """The node that has last answered it with `later`."""
+    sent_at: float = 0.0
+    """When its last try was sent, on the clock of the lease."""
 
 
 class Outbox:

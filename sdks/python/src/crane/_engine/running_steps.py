@@ -20,9 +20,10 @@ if TYPE_CHECKING:
 _AHEAD_BYTES = 256 * 1024
 
 
-def start(attempt: "Attempt", call: Call, start: dict[str, Any]) -> None:
-    """Has the body of a step run, whose start the node has recorded."""
+def start(attempt: "Attempt", call: Call, start: dict[str, Any], asked_at: float) -> None:
+    """Has the body of a step run, whose start the node has recorded for an entry that was sent at `asked_at`."""
     scope = attempt.calls.bodies[call] = Scope(attempt, call, start)
+    scope.asked_at = asked_at
     call.step = scope.step
     call.scope.running += 1
     outbox, record = attempt.outbox, attempt.record

@@ -74,6 +74,9 @@ class Scope:
     committed: bytes | None = None
     """The output that a transaction has in its database."""
 
+    asked_at = 0.0
+    """When the entry was sent whose answer has started this body, on the clock of the lease."""
+
     is_ending = False
     """Whether its code has ended, and it stays open only until the tasks that were cancelled last have resumed."""
 

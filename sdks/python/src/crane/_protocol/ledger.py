@@ -1,11 +1,12 @@
 """What a worker holds and still has to report, and the requests that follow from it. No threads, no network."""
 
 from collections.abc import Callable, Collection, Mapping
-from dataclasses import dataclass, replace
+from dataclasses import dataclass, field, replace
 from typing import Any
 
 from .._compat import ReportedCause, accepts_cause, cause_in_message
 from .._serialization.values import encode, encode_plain, present
+from . import lease
 from .failures import Failure
 
 INLINE_BYTES = 512 * 1024
@@ -52,6 +53,7 @@ class Batch:
     body: bytes
     results: dict[str, bytes]
     released: frozenset[str]
+    sent_at: float = field(default_factory=lease.now)
 
 
 class Ledger:
@@ -70,6 +72,7 @@ class Ledger:
         self.slots = slots
         self.workflow_slots = workflow_slots
         """`None` in a worker without workflows, which older nodes accept only without that member."""
+        self.lease = lease.Lease()
         self.is_paused = False
         """Whether it offers no slots for the time being."""
         self.workflows: set[str] = set()

@@ -58,8 +58,10 @@ class Question:
 class Listener(Protocol):
     """Receives what the server sends, in the session's threads or on its event loop. It must not block."""
 
-    def receive(self, tasks: list[dict[str, Any]], stops: list[dict[str, str]], news: list[str]) -> None:
-        """Starts and stops tasks, and has the functions in `news` read their record."""
+    def receive(
+        self, tasks: list[dict[str, Any]], stops: list[dict[str, str]], news: list[str], asked_at: float
+    ) -> None:
+        """Starts and stops tasks, and has the functions in `news` read their record. `asked_at` is for the `Lease`."""
 
     def proceed(self) -> None:
         """Follows `receive` on the event loop, without the session's lock."""
@@ -360,6 +362,7 @@ class Session:
                 self._unacknowledged.pop(task, None)
             self._acknowledged.notify()
         heartbeat = response["heartbeat_ms"] / 1000
+        self._ledger.lease.renew(batch.sent_at, heartbeat)
         if heartbeat < self._heartbeat:
             self._report_at -= self._heartbeat - heartbeat
             self._heartbeat = heartbeat
@@ -369,7 +372,7 @@ class Session:
             self._is_asking, self._heartbeat = False, heartbeat
         # Under the lock, so that a stop never overtakes its task.
         if _has_work(response) and not self._is_closed:
-            self._listener.receive(tasks, response.get("stop", []), response.get("news", []))
+            self._listener.receive(tasks, response.get("stop", []), response.get("news", []), batch.sent_at)
 
     def _recover(self, connection: Connection, batch: Batch, error: Error) -> None:
         status = error.status if isinstance(error, ApiError) and not is_outage(error, len(batch.body)) else None

@@ -84,7 +84,9 @@ class LookUpRunner:
             self._stop(task, "shutdown")
         self._session.close(timeout)
 
-    def receive(self, tasks: list[dict[str, Any]], stops: list[dict[str, str]], news: list[str]) -> None:
+    def receive(
+        self, tasks: list[dict[str, Any]], stops: list[dict[str, str]], news: list[str], asked_at: float
+    ) -> None:
         """Starts and stops looks. The node times them."""
         for task in tasks:
             look = self._looks[task["task"]] = _Look(task, Context.of(task))

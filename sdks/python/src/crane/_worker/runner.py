@@ -50,6 +50,8 @@ class _Job:
     id: str
     task: dict[str, Any]
     context: Context
+    # When the question was sent that has brought it, on the clock of the lease.
+    asked_at: float
     # Set only while an async tool runs. A thread cannot be interrupted, and keeps its slot until it returns.
     interruptible: asyncio.Task[Any] | None = None
     # Whether the function has returned. It has had its effect then, whatever becomes of its output.
@@ -70,6 +72,10 @@ class _Written:
     data: bytes
 
 
+class _Lapsed(Exception):
+    """The lease of a task may have run out before its tool began."""
+
+
 class Runner:
     """Runs the tasks of one session. The session calls `receive` and `fail` from any thread."""
 
@@ -83,6 +89,7 @@ class Runner:
         around_step: Callable[[], Around | None],
     ) -> None:
         self.ledger = ledger
+        self.lease = ledger.lease
         self.look_ups: LookUpRunner | None = None
         """Set before `serve`, unless this is a replay worker."""
         self._tools = tools.new_child()
@@ -154,7 +161,9 @@ class Runner:
         if not self._retired.done():
             self._retired.set_result(None)
 
-    def receive(self, tasks: list[dict[str, Any]], stops: list[dict[str, str]], news: list[str]) -> None:
+    def receive(
+        self, tasks: list[dict[str, Any]], stops: list[dict[str, str]], news: list[str], asked_at: float
+    ) -> None:
         """Starts and stops tasks. Workflows get theirs without the event loop, which one of their steps may block."""
         if tasks and replay_worker.is_active() and (error := replay_worker.stray_task(tasks)):
             self.fail(error)
@@ -163,7 +172,7 @@ class Runner:
             self._host.receive([task for task in tasks if "workflow" in task], stops, news)
             tasks = [task for task in tasks if "workflow" not in task]
         if tasks or stops:
-            self._loop.call_soon_threadsafe(self._apply, tasks, stops, time.monotonic())
+            self._loop.call_soon_threadsafe(self._apply, tasks, stops, time.monotonic(), asked_at)
 
     def proceed(self) -> None:
         """Starts the functions that `receive` has got on the event loop."""
@@ -218,7 +227,9 @@ class Runner:
             await self._threads.run(functools.partial(self.look_ups.close, _CLEANUP_SECONDS))
         self._nodes.close()
 
-    def _apply(self, tasks: list[dict[str, Any]], stops: list[dict[str, str]], received: float) -> None:
+    def _apply(
+        self, tasks: list[dict[str, Any]], stops: list[dict[str, str]], received: float, asked_at: float
+    ) -> None:
         if self._is_closing:
             return
         delay = time.monotonic() - received
@@ -229,7 +240,7 @@ class Runner:
             context.deadline -= delay
             context.on_progress = functools.partial(self._session.progress, task["task"])
             context.on_text = functools.partial(self._add_text, task["task"])
-            job = self._jobs[task["task"]] = _Job(task["task"], task, context)
+            job = self._jobs[task["task"]] = _Job(task["task"], task, context, asked_at)
             self._running[job.id] = self._loop.create_task(self._run(job, received))
         for stop in stops:
             if job := self._jobs.get(stop["task"]):
@@ -254,7 +265,8 @@ class Runner:
                 result = await self._execute(job)
         except (KeyboardInterrupt, GeneratorExit):
             raise
-        except validated.Returned:
+        except (validated.Returned, _Lapsed):
+            # The next question omits the task. It comes again if the node still counts on this worker for it.
             if not job.context.cancelled:
                 self._session.forget(job.id)
         except BaseException as error:
@@ -310,6 +322,7 @@ class Runner:
 
         def call_in_thread() -> object:
             try:
+                self._check_lease(job)
                 value = around.call(self._around(), lambda: finish(invoke()))
             except BaseException:
                 job.ended_at = time.monotonic()
@@ -349,6 +362,7 @@ class Runner:
 
         reads = validated.reads(job.task, tool.declaration)
         if tool.is_async:
+            self._check_lease(job)
             value = await around.call_async(self._around(), invoke_async)
         else:
             returned = await self._threads.run(call_in_thread)
@@ -366,6 +380,12 @@ class Runner:
             waited = time.monotonic() - began
             job.deadline, job.context.deadline = job.deadline + waited, job.context.deadline + waited
             job.is_asking = False
+        self._check_lease(job)
+
+    def _check_lease(self, job: _Job) -> None:
+        """Any task is checked, since a plan or an undo can make the call of any tool at most once."""
+        if not self.lease.covers(job.asked_at):
+            raise _Lapsed
 
     def _add_text(self, task: str, piece: str) -> None:
         """Any thread may call it."""
