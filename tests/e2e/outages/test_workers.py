@@ -107,7 +107,9 @@ def test_a_woken_worker_begins_a_task_only_if_the_node_gives_it_again(tmp_path: 
         )
 
     def submit(name: str) -> str:
-        return node.api("POST", "/runs", {"plan": {"steps": [{"id": "a", "tool": "pay", "input": name}]}})["run_id"]
+        return node.api("POST", "/runs", {"plan": {"steps": [{"id": "a", "tool": "pay", "input": {"n": name}}]}})[
+            "run_id"
+        ]
 
     has_stopped = threading.Event()
     with Node() as node, Server(pause_at_task) as proxy:
