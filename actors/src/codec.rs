@@ -2,6 +2,6 @@
 //! forms must stay the same across releases.
 
 pub(crate) mod definitions;
-pub(crate) mod going_on;
+mod going_on;
 pub(crate) mod task_reports;
 mod text_cursor;

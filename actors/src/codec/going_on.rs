@@ -8,23 +8,26 @@ use serde::Deserialize;
 
 use crate::tasks::messages::{TaskToken, WorkerUpdate};
 
-/// A worker's word on a function whose task has ended.
+/// The progress with which a worker reports them.
 #[derive(Deserialize)]
-pub(crate) struct GoingOn {
-    /// The ids of the local calls that go on. They only become fewer, so an old report does no harm.
-    #[serde(rename = "going_on")]
-    pub(crate) calls: Vec<Arc<str>>,
+struct Packed {
+    going_on: Vec<Arc<str>>,
 }
 
-/// The reports in an update. A running task's progress is its own, whatever it looks like.
-pub(crate) fn unpack(
-    update: &WorkerUpdate,
-    has_ended: impl Fn(&TaskToken) -> bool,
-) -> Vec<(&TaskToken, GoingOn)> {
-    let progress = update.progress.iter();
-    let packed =
-        progress.filter(|(task, data)| has_ended(task) && data.size() <= limits::PROGRESS_BYTES);
-    let reports =
-        packed.filter_map(|(task, data)| Some((task, serde_json::from_str(data.as_str()).ok()?)));
-    reports.collect()
+impl WorkerUpdate {
+    /// The ended tasks of functions, each with the ids of its local calls that go on. Those only become fewer, so an
+    /// old report does no harm. A running task's progress is its own, whatever it looks like.
+    pub(crate) fn going_on(
+        &self,
+        has_ended: impl Fn(&TaskToken) -> bool,
+    ) -> Vec<(&TaskToken, Vec<Arc<str>>)> {
+        let progress = self.progress.iter();
+        let packed = progress
+            .filter(|(task, data)| has_ended(task) && data.size() <= limits::PROGRESS_BYTES);
+        let reports = packed.filter_map(|(task, data)| {
+            let packed: Packed = serde_json::from_str(data.as_str()).ok()?;
+            Some((task, packed.going_on))
+        });
+        reports.collect()
+    }
 }

@@ -79,7 +79,7 @@ describe('a clean-up', options, () => {
 describe('an undo does not wait for the body of another step', options, () => {
   it('if its own has failed', async () => {
     const stop = () => new Promise<string>((_, reject) => current().abortSignal.addEventListener('abort', reject))
-    const giveUp = step('giveUp', (_: Input) => (open('own begun'), stop()), { undo: release })
+    const giveUp = step('giveUp', ({ id }: Input) => (open(`${id} begun`), stop()), { undo: release })
     const other = step('other', acquire)
     const handle = await start(() => Promise.all([giveUp({ id: 'own' }), other({ id: 'other' })]))
     await Promise.all([passage('own begun'), passage('other begun')])

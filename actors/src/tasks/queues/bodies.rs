@@ -10,7 +10,6 @@ use crane_core::{RunId, Timestamp, limits};
 
 use super::body::{AwaitedBody, Body};
 use super::{TaskQueues, TaskUpdate};
-use crate::codec::going_on;
 use crate::tasks::messages::{SessionId, TaskToken, WorkerUpdate};
 use crate::tasks::token::TaskId;
 
@@ -60,12 +59,12 @@ impl TaskQueues {
     pub(super) fn note_going_on(&mut self, update: &WorkerUpdate) {
         let has_ended =
             |token: &TaskToken| TaskId::of(token).is_some_and(|it| self.task(it).is_none());
-        for (token, going_on) in going_on::unpack(update, has_ended) {
+        for (token, calls) in update.going_on(has_ended) {
             if let Some(task) = TaskId::of(token)
                 && let Some(session) = self.sessions.get_mut(&update.session)
                 && (session.tasks.lingering.contains(&task) || session.stops.contains_key(token))
             {
-                session.tasks.going_on.insert(task, going_on.calls);
+                session.tasks.going_on.insert(task, calls);
             }
         }
     }

@@ -35,8 +35,8 @@ impl Run {
             places.push((call.ended, step));
             if selection.repeated.contains(&step) {
                 // The body of a local call may need the ends that came while it ran.
-                let is_local = self.is_local(step);
-                places.push((if is_local { call.ended } else { call.added }, step));
+                let is_inline = self.executor(step).is_inline();
+                places.push((if is_inline { call.ended } else { call.added }, step));
                 is_needed = calls.len() > 1;
             }
         }
@@ -67,7 +67,7 @@ impl Run {
                     || !self.has_outcome(call)
                     || self.was_cut_short(call).is_some())
         };
-        let is_entered = self.is_local(step) && models.contains(&step);
+        let is_entered = self.executor(step).is_inline() && models.contains(&step);
         let around = self.outward_steps(step);
         let around = around.flat_map(|it| self.callers(it).chain([it]));
         let mut around = around.filter(|it| *it != step || is_entered);
