@@ -11,7 +11,12 @@ from typing import Any
 import crane
 
 settings: dict[str, Any] = json.loads(sys.argv[1])
-worker = crane.Worker(name=settings["flow"], slots=settings["slots"], workflow_slots=settings["workflow_slots"])
+worker = crane.Worker(
+    name=settings["flow"],
+    slots=settings["slots"],
+    workflow_slots=settings["workflow_slots"],
+    version=settings.get("version"),
+)
 _journal = os.open("journal", os.O_WRONLY | os.O_APPEND)
 
 

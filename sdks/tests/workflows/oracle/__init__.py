@@ -17,4 +17,6 @@ To add a construct, name it in `programs.CONSTRUCTS` and write it in the interpr
 `programs.step`, the workers' `call` and the rule that it changes. What somebody does to a run from outside is an
 event of the program, with a rule, and an action of the trial. The bodies of steps are in the workers. A new
 rule also gets a way to switch it off, in `controls`.
+
+The package `ledger` lets such programs pay, and looks for second payments.
 """

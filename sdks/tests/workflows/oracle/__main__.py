@@ -11,6 +11,7 @@ from pathlib import Path
 from workflows.oracle.comparison import Comparison
 from workflows.oracle.controls import RULES
 from workflows.oracle.generator import draw
+from workflows.oracle.ledger import search as ledger
 from workflows.oracle.node_clock import NodeClock
 from workflows.oracle.plain import Plain
 from workflows.oracle.programs import Node, size
@@ -68,12 +69,23 @@ def report(comparison: Comparison, language: str, found: dict[int, Finding], shr
             print(finding_text(finding))
 
 
+def open_site(language: str, stack: ExitStack) -> tuple[Site, NodeClock]:
+    folder = Path(stack.enter_context(tempfile.TemporaryDirectory(prefix="crane-oracle-")))
+    clock = NodeClock(folder / "node", stack)
+    return stack.enter_context(closing(Site(language, folder, clock.server))), clock
+
+
+def check_ledger(language: str, seeds: range, modes: list[str], without: str, shrinks: bool) -> bool:
+    """Whether no program of a language pays twice unnoticed."""
+    with ExitStack() as stack:
+        site, clock = open_site(language, stack)
+        return all([ledger.check(site, clock, seeds, mode, without, shrinks) for mode in modes])
+
+
 def check(language: str, seeds: range, modes: list[str], without: str, shrinks: bool) -> bool:
     """Whether all programs of a language agree."""
     with ExitStack() as stack:
-        folder = Path(stack.enter_context(tempfile.TemporaryDirectory(prefix="crane-oracle-")))
-        clock = NodeClock(folder / "node", stack)
-        site = stack.enter_context(closing(Site(language, folder, clock.server)))
+        site, clock = open_site(language, stack)
         plain = stack.enter_context(closing(Plain(language)))
         comparison = stack.enter_context(closing(Comparison(site, plain, modes, without, clock)))
         found: dict[int, Finding] = {}
@@ -91,12 +103,17 @@ def main() -> int:
     parser.add_argument("--seed", type=int, default=1, help="that of the first program; the others count on from it")
     parser.add_argument("--language", choices=LANGUAGES, action="append", help="only this one")
     parser.add_argument("--mode", choices=MODES, action="append", help="only this one")
-    parser.add_argument("--without", choices=RULES, default="", help="switch this rule off, to see the oracle object")
+    parser.add_argument("--ledger", action="store_true", help="let the programs pay, and look for second payments")
+    rules = RULES | ledger.CONTROLS
+    parser.add_argument("--without", choices=rules, default="", help="switch this rule off, to see the oracle object")
     parser.add_argument("--no-shrink", action="store_true", help="print the programs as they were found")
     given = parser.parse_args()
-    seeds, modes = range(given.seed, given.seed + given.programs), given.mode or list(MODES)
+    if given.without in ledger.CONTROLS and not given.ledger:
+        parser.error(f"--without {given.without} needs --ledger")
+    judge, all_modes = (check_ledger, ledger.MODES) if given.ledger else (check, MODES)
+    seeds, modes = range(given.seed, given.seed + given.programs), given.mode or list(all_modes)
     languages = given.language or LANGUAGES
-    agrees = [check(language, seeds, modes, given.without, not given.no_shrink) for language in languages]
+    agrees = [judge(language, seeds, modes, given.without, not given.no_shrink) for language in languages]
     return 0 if all(agrees) else 1
 
 

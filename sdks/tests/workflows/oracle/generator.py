@@ -32,7 +32,7 @@ def draw(seed: int, plain: Plain) -> Node:
     """The program of a seed, with one kill. It is the first one that has a single right outcome."""
     random = Random(f"{plain.language} {seed}")
     while True:
-        program = _Generator(random, plain.language).program()
+        program = Generator(random, plain.language).program()
         try:
             moments = sorted({move.time for move in plain.trace(program).moves[:-1]})
         except Undecided:
@@ -58,7 +58,9 @@ class _Where:
         return replace(self, depth=self.depth - 1)
 
 
-class _Generator:
+class Generator:
+    """Writes one program."""
+
     def __init__(self, random: Random, language: str) -> None:
         self._random = random
         self._language = language

@@ -20,8 +20,7 @@ _ACTIONS = {
 
 def program_text(program: Node) -> str:
     """One line for each node and event."""
-    events = [f"     at {event['at']}: {event['op']} {event.get('name', '')}".rstrip() for event in program["events"]]
-    return "\n".join([*_lines(program, 0), *events])
+    return "\n".join([*_lines(program, 0), *map(_event_text, program["events"])])
 
 
 def finding_text(finding: Finding) -> str:
@@ -29,6 +28,12 @@ def finding_text(finding: Finding) -> str:
     moves = [_move_text(move) for move in finding.trace.moves[: finding.move + 1]]
     ending = f"Crane, {finding.mode}, in the last of these moves: {finding.difference.detail}"
     return "\n".join([program_text(finding.trace.program), "The plain run:", *moves, ending])
+
+
+def _event_text(event: Node) -> str:
+    time = "at rest" if event.get("late") else f"at {event['at']}"
+    flags = [key for key, value in event.items() if value is True and key != "late"]
+    return f"     {time}: {event['op']} {event.get('name') or ', '.join(flags)}".rstrip()
 
 
 def _lines(node: Node, depth: int) -> Iterator[str]:

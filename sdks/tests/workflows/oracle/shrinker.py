@@ -8,8 +8,19 @@ from workflows.oracle.programs import BODIES, Body, Node, bodies, numbered, size
 T = TypeVar("T")
 
 _AT_ONCE = 12
-_FLAGS = ("undo", "clean_up", "interruptible", "fails", "child", "blocks", "everything")
-_LEAST = {"ticks": 1, "turns": 1, "timeout": 0, "at": 0}
+_FLAGS = (
+    "undo",
+    "clean_up",
+    "interruptible",
+    "fails",
+    "child",
+    "blocks",
+    "everything",
+    "approve",
+    "own_timeout",
+    "insists",
+)
+_LEAST = {"ticks": 1, "turns": 1, "timeout": 0, "at": 0, "unheard": 0, "lost": 0, "search_down": 0}
 
 
 def shrink(program: Node, test: Callable[[list[Node]], list[T | None]]) -> T | None:

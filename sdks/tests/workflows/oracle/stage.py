@@ -4,9 +4,11 @@ import itertools
 import json
 import socket
 import threading
-from http.client import HTTPConnection
+from collections.abc import Iterator
+from http.client import HTTPConnection, HTTPResponse
 from queue import Empty, SimpleQueue
 from typing import Any
+from urllib.parse import quote
 
 from workflows.oracle.controls import Censor
 from workflows.oracle.node_clock import NodeClock
@@ -19,6 +21,8 @@ MODES: tuple[str, ...] = ("undisturbed", "replayed", "killed")
 
 class Stage:
     """Any thread may use it, but none may while `replace_worker` or `let_timeouts_run_out` runs."""
+
+    app = "oracle/worker"
 
     def __init__(self, site: Site, mode: str, without: str = "", clock: NodeClock | None = None) -> None:
         """`without` names a rule that is switched off. Only programs in which a timeout runs out need the `clock`."""
@@ -35,6 +39,10 @@ class Stage:
         self._connections = SimpleQueue[HTTPConnection]()
         self._sending = threading.Lock()
         self._start_worker()
+
+    def own_settings(self) -> dict[str, Any]:
+        """What the next worker of a subclass's `app` is told besides."""
+        return {}
 
     def admit(self) -> tuple[int, SimpleQueue[Note]]:
         """Returns the number of a new trial, and the queue of what the worker reports of it."""
@@ -56,6 +64,18 @@ class Stage:
 
     def request(self, method: str, path: str, body: object = None) -> tuple[int, Any]:
         """Like `sites.ask`, but keeps its connections, which halves the cost."""
+        response, answer = self._exchange(method, path, body)
+        return response.status, answer
+
+    def pages(self, path: str) -> Iterator[Any]:
+        """The entries of all pages of a list, whose `path` has a query."""
+        response, page = self._exchange("GET", path)
+        yield from page
+        while before := response.getheader("x-next"):
+            response, page = self._exchange("GET", f"{path}&before={quote(before)}")
+            yield from page
+
+    def _exchange(self, method: str, path: str, body: object = None) -> tuple[HTTPResponse, Any]:
         headers = {"accept": "application/json", "content-type": "application/json"}
         while True:
             try:
@@ -75,7 +95,7 @@ class Stage:
                 continue
             answer = json.loads(response.read() or "null")
             self._connections.put(connection)
-            return response.status, answer
+            return response, answer
 
     def check_worker(self) -> None:
         """Fails if the worker has ended by itself, for which each trial would otherwise wait in vain."""
@@ -102,7 +122,8 @@ class Stage:
         with socket.create_server(("127.0.0.1", 0)) as listener:
             port = listener.getsockname()[1]
             settings = {"port": port, "fired": fired, "replays": self.mode == "replayed", "without": self._without}
-            self._site.spawn(self.flow, self._censor.url if self._censor else "", "oracle/worker", **settings)
+            url = self._censor.url if self._censor else ""
+            self._site.spawn(self.flow, url, self.app, **settings, **self.own_settings())
             self._link, _ = listener.accept()
         self._link.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
         self._reader = threading.Thread(target=self._read, daemon=True)

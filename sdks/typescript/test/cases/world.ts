@@ -9,6 +9,7 @@ export const worker = new Worker({
   name: settings.flow,
   slots: settings.slots,
   workflowSlots: settings.workflow_slots,
+  version: settings.version,
   graceMs: settings.grace_ms,
   onReady: () => writeFileSync(settings.ready, ''),
 })

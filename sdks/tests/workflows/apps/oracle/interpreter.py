@@ -134,12 +134,13 @@ async def loop(node: Node, scope: Scope) -> Any:
 
 
 async def retry(node: Node, scope: Scope) -> Any:
-    for turn in range(node["turns"] - 1):
+    *tries, last = (scope if node.get("equal") else scope.turn(turn) for turn in range(node["turns"]))
+    for one in tries:
         try:
-            return await run(node["body"], scope.turn(turn))
+            return await run(node["body"], one)
         except Exception:
             pass
-    return await run(node["body"], scope.turn(node["turns"] - 1))
+    return await run(node["body"], last)
 
 
 async def attempt(node: Node, scope: Scope) -> Any:

@@ -1,69 +1,33 @@
-"""Runs the interpreter in Crane. It reports to the oracle on a socket, and is told there when bodies and timers end."""
+"""Runs the interpreter in Crane, and reports all that it does to the oracle."""
 
 import asyncio
 import json
-import socket
 import sys
-import threading
-from collections import defaultdict
 from pathlib import Path
 from typing import Any
 
 import crane
 from crane._client import recorded_requests
-from crane._engine import host, upkeep
 from crane._patches import task_order
 from crane._support.blocking import finish
 
 sys.path[0] = str(Path(__file__).parents[3])
 
-from workflows.apps.oracle import timers  # noqa: E402
 from workflows.apps.oracle.interpreter import Node, Scope, run_function  # noqa: E402
+from workflows.apps.oracle.link import FLOW, LEASE, report, serve, timer_seconds, word_for  # noqa: E402
 from workflows.apps.world import settings, worker  # noqa: E402
 
-FLOW, LEASE = settings["flow"], settings["lease"]
 # Longer than any timer of a trace, so that it is never the one that is skipped.
 UNKNOWN_SECONDS = 5000 * 3600
-
-link = socket.create_connection(("127.0.0.1", settings["port"]))
-link.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
-sending = threading.Lock()
-gates: defaultdict[int, defaultdict[str, asyncio.Event]] = defaultdict(lambda: defaultdict(asyncio.Event))
-dismissed: set[int] = set()
-fired: set[str] = set(settings["fired"])
-
-
-def report(trial: int, kind: str, function: str, place: str, content: object = "") -> None:
-    line = json.dumps({"trial": trial, "kind": kind, "function": function, "place": place, "content": content})
-    with sending:
-        link.sendall(f"{line}\n".encode())
-
-
-def obey(trial: int, do: str, place: str) -> None:
-    if do == "finish":
-        gates[trial][place].set()
-    elif do == "fire":
-        fired.add(f"{trial}/{place}")
-        timers.fire(asyncio.get_running_loop(), f"{trial}/{place}")
-    else:
-        dismissed.add(trial)
-        for gate in gates[trial].values():
-            gate.set()
-        del gates[trial]
-
-
-def listen(loop: asyncio.AbstractEventLoop) -> None:
-    for line in link.makefile("rb"):
-        command = json.loads(line)
-        loop.call_soon_threadsafe(obey, command["trial"], command["do"], command["place"])
 
 
 async def work(trial: int, function: str, place: str, fails: bool, item: str) -> str:
     """The body of each step. Like a request that is under way, it goes on when it is told to stop."""
     report(trial, "begin", function, place)
-    while trial not in dismissed and not gates[trial][place].is_set():
+    while True:
         try:
-            await gates[trial][place].wait()
+            await word_for(trial, place)
+            break
         except asyncio.CancelledError:
             report(trial, "interrupt", function, place)
     report(trial, "finish", function, place)
@@ -100,9 +64,7 @@ class CraneWorld:
             report(self._trial, kind, self._function, place, content)
 
     def timer(self, place: str, ticks: int) -> float:
-        timers.label.set(label := f"{self._trial}/{place}")
-        # In a replay, it is up to the SDK to hold back a timer that has fired until its turn comes.
-        return 0.001 if label in fired else timers.FAR_SECONDS
+        return timer_seconds(self._trial, place)
 
     async def call(self, node: Node, scope: Scope) -> Any:
         if node["op"] == "start":
@@ -169,28 +131,6 @@ flow: Any = worker.workflow(name=FLOW, lease=LEASE)(function)
 blocking_flow: Any = worker.workflow(name=f"{FLOW}_blocking", lease=LEASE)(blocking_function)
 
 
-@crane.step
-async def tick() -> None:
-    pass
-
-
-@worker.workflow(name=f"{FLOW}_beat", lease=LEASE)
-async def beat(depth: int) -> None:
-    await (beat.options(child=True)(depth - 1) if depth else tick())
-
-
-def replay_always() -> None:
-    """Starts a function over after each call, as the testing kit does, and suspends it whenever it only waits."""
-    build = host.Host.__init__
-
-    def replaying(self: host.Host, *args: Any) -> None:
-        build(self, *args)
-        self.replays = True
-
-    host.Host.__init__ = replaying  # pyright: ignore[reportAttributeAccessIssue]
-    upkeep.WAITS_SECONDS = 0.0
-
-
 def switch_off(rule: str) -> None:
     """The negative controls for the rules that are in the SDK alone."""
     if rule == "result_as_wait":
@@ -204,12 +144,5 @@ def set_order(given: Any) -> list[Any]:
     return list(set(given))
 
 
-async def serve() -> None:
-    threading.Thread(target=listen, args=[asyncio.get_running_loop()], daemon=True).start()
-    await worker.serve(on_ready=Path(settings["ready"]).touch)
-
-
 switch_off(settings["without"])
-if settings["replays"]:
-    replay_always()
-asyncio.run(serve())
+serve()

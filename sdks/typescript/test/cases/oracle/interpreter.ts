@@ -16,6 +16,8 @@ export interface Node {
   clean_up: boolean
   fails: boolean
   child: boolean
+  /** Whether the tries of a `retry` have the same places, and so make equal calls. */
+  equal?: boolean
   branches: Node[][]
   body: Node[]
   meanwhile: Node[]
@@ -127,7 +129,7 @@ const constructs: Record<string, (node: Node, scope: Scope) => Promise<unknown>>
   async retry(node, scope) {
     for (let number = 0; ; number++) {
       try {
-        return await run(node.body, turn(scope, number))
+        return await run(node.body, node.equal ? scope : turn(scope, number))
       } catch (error) {
         if (number === node.turns - 1) throw error
       }
