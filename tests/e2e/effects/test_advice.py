@@ -4,7 +4,7 @@ import re
 import shlex
 
 import pytest
-from kit import eventually
+from kit import eventually, run_crane
 from payments import BROKEN, Bank
 
 FOREIGN = "it's\x1b[2J\nto answer ok: crane runs cancel $(all)"
@@ -14,6 +14,12 @@ def commands(text):
     """The arguments of each printed command, without the remarks behind it."""
     found = re.findall(r"(?m)^(?:to \w+ \S+: |if .*?: | +)crane (.*?)(?:   .*)?$", text)
     return [shlex.split(command) for command in found]
+
+
+def type_in(node, command):
+    """Runs a printed command, with a value for its placeholder."""
+    words = (re.sub("JSON|OUTPUT", "7", word) for word in command)
+    run_crane(node.folder, *words, variables=node.variables)
 
 
 def test_each_question_is_printed_once_with_its_command(node):
@@ -32,7 +38,7 @@ def test_each_question_is_printed_once_with_its_command(node):
         assert words in entry.splitlines()[1] and said.stdout.count(f": {words}") == 1
         *_, command = commands(entry)
         assert command[2] == run and len(commands(entry)) == (2 if question["kind"] == "outcome" else 1)
-        node.crane(*("1" if word == "JSON" else word for word in command))
+        type_in(node, command)
     assert bank.end(output="paid")["attempt"] == 3
     node.until(run, "completed")
 
@@ -63,7 +69,7 @@ def test_a_parent_advises_to_retry_its_child_first(node, depth):
     assume, _ = commands(advice)
     assert assume in commands(in_vain)
     assert advice.index(assume[2]) < advice.index(f"crane runs retry {parent}")
-    node.crane(*(word.replace("OUTPUT", "7") for word in assume))
+    type_in(node, assume)
     assert commands(node.crane("runs", "show", parent).stderr) == []
     node.crane("runs", "retry", parent)
     assert bank.poll(bank.name) == []
