@@ -42,6 +42,15 @@ class Account:
     requests: int = 0
     searches: int = 0
     standing: list[Payment] = field(default_factory=list[Payment])
+    last_event: str = ""
+    """The latest event of the program since the latest payment."""
+
+
+def _kind_of_repeat(account: Account) -> str:
+    earlier = account.standing[-1]
+    where = " in a workflow" if earlier.claim.count("/") > 1 else ""
+    when = f" after `{account.last_event}`" if account.last_event else ""
+    return f"a payment with `{earlier.safeguard}`{where} is repeated{when}"
 
 
 def is_within(claim: str, call: str) -> bool:
@@ -116,6 +125,11 @@ class Books:
         """Excuses later refunds of the claims within a call."""
         self._may_refund.add(call)
 
+    def note_event(self, op: str) -> None:
+        """Only tells the kinds of faults apart."""
+        for account in self.accounts.values():
+            account.last_event = op
+
     def note_fork(self, guarded: set[str]) -> None:
         """A fork is an order to make the calls that its source has yet to make, and those that its guard cannot see."""
         self._forks.append(guarded)
@@ -133,8 +147,7 @@ class Books:
             self.second_payments += 1
             is_ordered = any(is_within(claim, call) for call in self._may_repeat)
             if not is_ordered and all(claim in guarded for guarded in self._forks):
-                earlier = account.standing[-1]
-                where = "its own run" if earlier.run == payment.run else "another run"
-                self._repeats.append(Fault(f"a payment with `{earlier.safeguard}` is repeated in {where}", claim))
+                self._repeats.append(Fault(_kind_of_repeat(account), claim))
+        account.last_event = ""
         account.standing.append(payment)
         self._served.add(payment.reference)

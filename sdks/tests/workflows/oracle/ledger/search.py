@@ -35,6 +35,8 @@ def check(site: Site, clock: NodeClock, seeds: range, mode: str, without: str, s
         repeats = sum(outcome.second_payments for outcome in outcomes.values())
         faults = f"{sum(map(len, kinds.values()))} of {len(seeds)} programs have a fault"
         print(f"{language}, {mode}: {faults}; {requests} requests to pay, {repeats} second payments")
+        if stalled := [seed for seed, outcome in outcomes.items() if outcome.has_stalled]:
+            print(f"not counted, but left open without a question ({len(stalled)}): seeds {stalled[:_SHOWN_SEEDS]}")
         for kind, found in kinds.items():
             example = shrunk(stage, language, outcomes[found[0]]) if shrinks else outcomes[found[0]]
             print(f"\n== {language}: {kind} ({len(found)}); seeds {', '.join(map(str, found[:_SHOWN_SEEDS]))}")

@@ -37,8 +37,12 @@ class PayingStage(Stage):
     generation = 0
 
     def replace_worker(self) -> None:
+        # A worker has several sessions, and a run stays with its version while the node knows any of them.
+        sessions = [one["session"] for one in self.request("GET", "/workers")[1] if one["worker"] == self.flow]
         self.generation += 1
         super().replace_worker()
+        for session in sessions:
+            self.request("DELETE", f"/workers/{session}")
 
     def own_settings(self) -> dict[str, Any]:
         # Bodies keep their slots until their turns come.
@@ -55,6 +59,8 @@ class Outcome:
     history: tuple[str, ...]
     requests: int
     second_payments: int
+    has_stalled: bool
+    """Whether runs were left open that had no question for anybody. A slow machine can cause that."""
 
 
 def play(stage: PayingStage, programs: list[Node]) -> list[Outcome]:
@@ -111,6 +117,7 @@ class _Trial:
         self._order = itertools.count()
         self._seen: set[object] = set()
         self._now = self._turns = self._idle_turns = 0
+        self._is_asking = False
         self._late = [event for event in program["events"] if event["late"]]
         for event in program["events"]:
             if not event["late"]:
@@ -130,6 +137,7 @@ class _Trial:
         for wait in (wait for run in self._operator.runs for wait in waits.get(run, ())):
             if self._is_new((wait["run_id"], wait["step"], wait["since"])):
                 self._plan(_ANSWER_TICKS, partial(self._operator.answer, wait))
+        self._is_asking = any(run in waits for run in self._operator.runs)
         self._turns += 1
         self.is_over = self._turns > _MOST_TURNS
         if self._agenda:
@@ -153,13 +161,14 @@ class _Trial:
         runs = [self._stage.request("GET", f"/runs/{run}?view=summary")[1] for run in self._operator.runs]
         warnings = {warning["kind"] for run in runs for warning in run.get("warnings", ())}
         self._log(f"the runs are {', '.join(run['status'] for run in runs)}; warnings: {sorted(warnings)}")
-        for run in self._open_runs():
+        for run in (left_open := self._open_runs()):
             self._stage.request("DELETE", f"/runs/{run}")
         self._stage.dismiss(self._number)
         books = self._books
         requests = sum(account.requests for account in books.accounts.values())
         fault = books.verdict("repeated_effect" in warnings)
-        return Outcome(self._program, fault, tuple(self._history), requests, books.second_payments)
+        has_stalled = bool(left_open) and not self._is_asking
+        return Outcome(self._program, fault, tuple(self._history), requests, books.second_payments, has_stalled)
 
     def _start(self) -> None:
         code = json.loads(json.dumps(self._program | {"events": []}), object_hook=self._for_this_generation)
@@ -212,6 +221,7 @@ class _Trial:
                 self._books.allow_repeat(claim)
 
     def _happen(self, event: Node) -> None:
+        self._books.note_event(event["op"])
         if event["op"] in SHARED:
             self._log(event["op"])
             self.awaited = event["op"]
