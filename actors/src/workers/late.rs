@@ -66,6 +66,7 @@ impl Report {
     /// Converts the result of a local call. Returns `None` if it does not show whether the call took effect.
     pub(super) fn of_call(sent: &LocalResult) -> Option<Self> {
         let result = match &sent.error {
+            _ if sent.stopped => return None,
             None => Ok(sent.output.clone().unwrap_or_else(Json::null)),
             Some(error) if error.kind == RaisedKind::Timeout => return None,
             Some(error) => Err(if_certain(error.cause, error.message.as_ref()?)?),

@@ -72,7 +72,7 @@ pub(crate) use journal::{JournalEvent, StoredNote};
 pub(crate) use lease::Taken;
 pub use lease::TaskLease;
 pub use model::{AddedCall, AgentCall, Purpose, Reservation, Settlement};
-pub(crate) use note::{FollowedError, Note, SkippedCalls};
+pub(crate) use note::{FollowedError, Note, SkippedCalls, SourceCode};
 pub use proxy::{ProxySession, RequestMatch, RequestTerms, Stamp};
 pub use reconcile::{Reconcile, Settled};
 pub use replay::{ReplayTerms, SourceCall};

@@ -81,6 +81,17 @@ def test_a_call_keeps_reconcile_when_its_tool_loses_it(node, bank):
     assert node.until(run, "completed")["result"] == "receipt"
 
 
+@pytest.mark.parametrize("delivery", [{}, {"delivery": "at_least_once"}])
+def test_a_call_gets_reconcile_while_it_waits_for_a_worker(node, delivery):
+    bank = Bank(node, idempotent=True)
+    run = bank.start({**bank.step, **delivery})
+    node.until(run, "waiting")
+    node.api("PUT", f"/tools/{bank.name}", {"reconcile": "look_up", "timeout": "5m", "lease": "5m"})
+    bank.end(error=BROKEN)
+    bank.end(bank.take(bank.look_up), output={"found": "receipt"})
+    assert node.until(run, "completed")["result"] == "receipt"
+
+
 def test_a_run_in_doubt_can_be_cancelled_and_erased(node, bank):
     run = bank.start()
     bank.end(error=BROKEN)

@@ -370,7 +370,9 @@ impl TaskQueues {
                 session: (!session.is_anonymous).then(|| to.clone()),
                 taken_at: now,
                 length: declared.lease,
-                is_once: task.settings.is_once.unwrap_or(!declared.idempotent),
+                // No `delivery` of a caller weakens `reconcile`, which the tool may have got while the task was waiting.
+                is_once: declared.safeguards.reconciles()
+                    || task.settings.is_once.unwrap_or(!declared.idempotent),
             }),
             until: now.after(task.settings.timeout.unwrap_or(declared.timeout)),
             known_at: now,

@@ -215,6 +215,7 @@ impl From<CallResult> for LocalResult {
             error: sent.error.map(Into::into),
             changes: sent.changes,
             ahead: sent.ahead,
+            stopped: false,
             is_changed: sent.is_changed,
         }
     }

@@ -1,19 +1,20 @@
 //! Notes: the node's own bookkeeping entries among the recorded calls of a workflow. Workflow functions never see them.
 //!
-//! Notes serve four purposes. They track which results a *question* (an approval or another request to a person) is
+//! Notes serve five purposes. They track which results a *question* (an approval or another request to a person) is
 //! about, so that it is asked again if a replay changes those results. They keep an inner workflow on the code version
 //! of its caller, which *renews* the call by making it again. They keep a model provider's error that the calling
-//! code went on from, so that a replay gets the same error. And they keep the warnings that a run gets if a suspended
-//! function is cancelled.
+//! code went on from, so that a replay gets the same error. They keep the warnings that a run gets if a suspended
+//! function is cancelled. And they keep what is learned about a call's safeguards after it was recorded.
 //!
 //! Unlike an added event, a note does not keep a node of an earlier release from loading the run. `codec/journal.rs`
 //! stores it.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
 
-use crate::ids::StepIndex;
+use crate::ids::{StepIndex, ToolName};
 use crate::proxy::StoredAnswer;
 use crate::warning::Warning;
 use crate::workflow::{Caller, Version};
@@ -58,12 +59,29 @@ pub(crate) enum Note {
     },
     /// In a fork: the source's function has not read the signal of this copied wait, so the fork's must not either.
     SignalLeft(Arc<str>),
+    /// In a fork: the code that has made the copied calls.
+    CopiedFrom(Arc<SourceCode>),
     /// A caller went on after this error of a provider.
     ErrorFollowed(Arc<FollowedError>),
     /// The caller waits for the provider of this call after all, and sends its request anew.
     ErrorForgotten(Arc<str>),
+    /// The code of this local call has read its `reference`.
+    ReferenceRead(Arc<str>),
+    /// The code of this local call has asked for its `reference`, and was stopped without getting it.
+    ReferenceWithheld(Arc<str>),
+    /// This call was first made as one that may be repeated, and the code that begins it makes it at most once.
+    MadeAtMostOnce(Arc<str>),
     /// The function has left the memory of its worker, and a cancel before its next attempt would skip clean-up calls.
     IfCancelled(SkippedCalls),
+}
+
+/// The code of a function in the source of a fork. It is stored in a note as it stands here.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+pub(crate) struct SourceCode {
+    /// Its code version.
+    pub(crate) version: Arc<str>,
+    /// The targets of its local calls that the fork has not kept. If the fork makes them again, they are nothing new.
+    pub(crate) redone: BTreeSet<ToolName>,
 }
 
 /// The warnings about the calls that a cancel would skip. It is stored in a note as it stands here.

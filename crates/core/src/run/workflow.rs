@@ -16,6 +16,8 @@
 //!                                            └─ diverges ──> held for a person
 //!   a cancel or a drop ──> what is under the call stops, an unread signal goes back     drops, signals
 //!   a result ──> what its call has changed in its arguments                             changes
+//!   a step reads its reference ──> a note, or the step is stopped there                 references
+//!   a recorded call begins ──> it takes the stricter options of the new code            stricter
 //!   end of the turn ──> the changes of the record since the last answer                 answer
 //!   a request to a model ──> the recorded call that fits, or a new one                  proxy
 //!   an end after a failed request ──> another attempt, or a warning                     outage
@@ -38,12 +40,14 @@ mod inbox;
 mod outage;
 mod proxy;
 mod record;
+mod references;
 mod rehearsal;
 mod replaced;
 mod request;
 mod resolve;
 mod signals;
 mod skipped;
+mod stricter;
 mod thread_state;
 mod versions;
 

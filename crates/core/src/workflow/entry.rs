@@ -73,6 +73,9 @@ pub struct WorkflowEntry {
     /// The hosts and paths of requests that look like model calls, and have not gone through the proxy.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub unrecorded: Vec<Arc<str>>,
+    /// The ids of the local calls whose own code has read its `reference` since the last entry.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub referenced: Vec<Arc<str>>,
     /// How attempts of local calls have ended.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub results: Vec<LocalResult>,
@@ -176,6 +179,9 @@ pub struct LocalResult {
     /// Whether the function has got the output already.
     #[serde(default, skip_serializing_if = "is_default")]
     pub ahead: bool,
+    /// Whether its code has asked for a `reference` that was withheld, and was stopped there.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub stopped: bool,
     /// Set by the node: whether it has changed what was sent, such as to hide a secret.
     #[serde(default, rename = "_changed", skip_serializing_if = "is_default")]
     pub is_changed: bool,

@@ -13,7 +13,7 @@
 
 use std::sync::Arc;
 
-use crate::event::{Event, TaskLease};
+use crate::event::{AddedEvent, Event, TaskLease};
 use crate::ids::{Attempt, StepIndex};
 use crate::json::Json;
 use crate::limits::Limits;
@@ -58,6 +58,13 @@ impl Run {
                     // `CallAdmitted`. The fold takes a first `step_taken` only as the end of that wait, so it needs a
                     // second one.
                     cx.note(event.clone().of(step, attempt));
+                }
+                // The tool may have got `reconcile` while the task was waiting for a worker.
+                if matches!(&event, Event::StepTaken { lease: Some(lease), .. } if lease.is_once)
+                    && !self.is_with_worker(step)
+                    && let Some(how) = self.declared_reconcile(step)
+                {
+                    cx.note(self.added(step, AddedEvent::ReconcileSet { how, retry: None }));
                 }
                 cx.note(event.of(step, attempt));
             }

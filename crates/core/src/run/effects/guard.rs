@@ -51,6 +51,9 @@ pub enum Occasion {
     SameTarget,
     /// A function makes a new call with the same caller, target, label and arguments.
     EqualCall(Awaiting),
+    /// New code has not reached the call, and sends one of its arguments to a run that it starts, or to a step that reads
+    /// its `reference`.
+    Renamed,
     /// A function calls a workflow, an agent or a plan again after a drop or an error. The earlier call is inside.
     EqualCallAround,
     /// A later turn of a thread makes a call with the same target and arguments.
@@ -104,6 +107,8 @@ pub fn may_begin(occasion: Occasion, earlier: Earlier) -> Ruling {
 
         Occasion::SameTarget if state == EffectState::InDoubt(Doubted::Unanswered) => Ruling::Ask,
         Occasion::SameTarget => Ruling::Begin,
+
+        Occasion::Renamed => Ruling::Ask,
 
         Occasion::EqualCallAround if reconciles => Ruling::Ask,
         Occasion::EqualCallAround => Ruling::Warn,

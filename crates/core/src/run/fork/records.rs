@@ -23,11 +23,12 @@ use serde_json::json;
 use super::Done;
 use crate::event::{
     CallKind, Event, Guard, Note, RecordedCall, Remembered, RememberedCall, RequestTerms,
+    SourceCode,
 };
 use crate::ids::{Attempt, Seq, StepIndex, ToolName};
 use crate::json::Json;
 use crate::run::machine::context::Context;
-use crate::run::state::workflows::{Changes, DrawnValue, Stage};
+use crate::run::state::workflows::{Changes, DrawnValue, Stage, Workflow};
 use crate::run::{Run, StepStatus};
 
 /// A call or a value that a new fork takes over.
@@ -152,6 +153,7 @@ impl Run {
         let mut all = Vec::from_iter(all.into_values());
         let copied = record.calls.keys().filter(|step| kept.contains(step));
         all.extend(copied.filter_map(|step| self.inherited_return(*step)));
+        all.extend(self.inherited_code(record, kept));
         // The records of all workflows are stored in one sequence, in which a key marks where the next one begins.
         if let Some(first) = all.first_mut() {
             first.call.key = Some(key);
@@ -164,7 +166,28 @@ impl Run {
     fn inherited_return(&self, step: StepIndex) -> Option<Inherited> {
         let wait = self.has_returned_signal(step).then_some(step)?;
         let note = Note::SignalLeft(self.recorded_call(wait)?.id.clone());
-        let seq = self.call_state(wait)?.ended;
+        self.inherited_note(&note, self.call_state(wait)?.ended)
+    }
+
+    /// In the source: the note by which the fork's guard tells whether new code has moved a copied at-most-once call.
+    fn inherited_code(&self, record: &Workflow, kept: &BTreeSet<StepIndex>) -> Option<Inherited> {
+        let (copied, others): (Vec<StepIndex>, Vec<StepIndex>) =
+            record.calls.keys().partition(|step| kept.contains(step));
+        if !(copied.iter()).any(|step| self.guard_of(*step) == Guard::AtMostOnce) {
+            return None;
+        }
+        let of_source = record.versions.source.as_ref().map(|it| &it.version);
+        let version = record.versions.own.1.as_ref().or(of_source)?.clone();
+        // A step that was stopped at its reference is as suspect in the fork as it is here.
+        let was_made = |step: &StepIndex| self.is_local(*step) && self.last_attempt(*step).0 > 0;
+        let calls = others.into_iter().filter(was_made);
+        let targets = calls.filter_map(|step| Some(self.recorded_call(step)?.target.clone()));
+        let redone = targets.collect();
+        let note = Note::CopiedFrom(Arc::new(SourceCode { version, redone }));
+        self.inherited_note(&note, self.seq)
+    }
+
+    fn inherited_note(&self, note: &Note, seq: Seq) -> Option<Inherited> {
         let Event::ValueRecorded { id, parent, value } = note.pack(seq) else {
             return None;
         };
@@ -238,6 +261,10 @@ impl Run {
                 // A question that replaces itself is dismissed by the fold.
                 replaces: (self.is_settled_question(step, kept)).then(|| recorded.id.clone()),
                 after: Seq(0),
+                guard: match recorded.kind {
+                    CallKind::Wait => recorded.guard,
+                    _ => self.guard_of(step),
+                },
                 ..recorded.clone()
             },
             is_value: false,

@@ -58,6 +58,9 @@ impl Run {
             // step or function.
             return Some(Delivery::AtLeastOnce);
         }
+        if self.is_made_at_most_once(step) {
+            return Some(Delivery::AtMostOnce);
+        }
         // `delivery_set` has recorded one for this call, as from its tool or its agent.
         if let Some(delivery) = self.step(step)?.delivery {
             return Some(delivery);

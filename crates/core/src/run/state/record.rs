@@ -26,7 +26,7 @@ use std::sync::Arc;
 use serde_json::Value;
 
 use super::proxy::Proxy;
-use super::workflows::{CallState, Changes, Question, Stage, Workflow};
+use super::workflows::{CallState, Changes, Question, ReferenceUse, Stage, Workflow};
 use crate::event::{CallKind, Divergence, ErrorDetail, Event, Record, RecordedCall};
 use crate::ids::{Address, StepIndex};
 use crate::json::Json;
@@ -91,6 +91,20 @@ impl Run {
     /// The paths of the values that a local call has modified in the arguments that were passed to it.
     pub fn changed_paths(&self, step: StepIndex) -> &[Arc<str>] {
         self.changes(step).map_or(&[], |changes| &changes.paths)
+    }
+
+    /// Whether the code of a local call was seen to read its `reference`, in any attempt. That is not recorded for a
+    /// call that is at most once, and SDKs of earlier releases never report it.
+    #[doc(hidden)]
+    pub fn has_read_reference(&self, step: StepIndex) -> bool {
+        self.call_state(step)
+            .is_some_and(|call| call.reference == ReferenceUse::Read)
+    }
+
+    /// Whether a function's call was recorded as one that may be repeated, and was then made at most once.
+    pub(in crate::run) fn is_made_at_most_once(&self, step: StepIndex) -> bool {
+        self.call_state(step)
+            .is_some_and(|call| call.is_made_at_most_once)
     }
 
     pub(in crate::run) fn changes(&self, step: StepIndex) -> Option<&Changes> {

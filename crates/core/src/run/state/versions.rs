@@ -13,6 +13,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use crate::event::SourceCode;
 use crate::ids::{Seq, StepIndex};
 use crate::workflow::{Caller, Version, VersionWish};
 
@@ -31,6 +32,11 @@ pub(in crate::run) struct Versions {
     is_taken: bool,
     /// The event since which all attempts have had the latest version.
     pub(in crate::run) since: Seq,
+    /// The latest event at which an attempt had another version than the one before it; 0 if none has. The calls that
+    /// were added before it come from other code.
+    pub(in crate::run) changed: Seq,
+    /// In a fork that has kept an at-most-once call: the code of its source, which comes before its first attempt.
+    pub(in crate::run) source: Option<Arc<SourceCode>>,
     /// The function's calls that may run inner workflows.
     pub(in crate::run) calls: BTreeMap<StepIndex, MadeCall>,
     /// Whether an inner workflow has asked this function to make one of `calls` again since a worker took the latest
@@ -70,6 +76,10 @@ impl Versions {
         }
         if self.latest.as_ref() != version {
             (self.latest, self.since) = (version.cloned(), seq);
+            let of_source = self.source.as_ref().map(|source| &source.version);
+            if self.wish.has_begun || of_source.is_some() && of_source != version {
+                self.changed = seq;
+            }
         }
         self.own = (seq, version.cloned());
         (self.wish.has_begun, self.wish.pinned) = (true, version.cloned());

@@ -149,12 +149,24 @@ pub(in crate::run) struct CallState {
     pub(in crate::run) ended: Seq,
     /// Whether a fork has taken its outcome from the source.
     pub(in crate::run) is_kept: bool,
+    /// Whether the code that began it has made it at most once, which its form does not say.
+    pub(in crate::run) is_made_at_most_once: bool,
+    pub(in crate::run) reference: ReferenceUse,
     pub(in crate::run) cancelling: Cancelling,
     pub(in crate::run) verdict: Option<Box<Verdict>>,
     /// Set if it is a wait for a person, or has asked for its own approval.
     pub(in crate::run) question: Option<Box<Question>>,
     /// What its latest result has changed in its arguments.
     pub(in crate::run) changes: Option<Box<Changes>>,
+}
+
+/// What the code of a local call has done with its `reference`, as far as its SDK has said.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(in crate::run) enum ReferenceUse {
+    Unread,
+    /// It has asked for it, and was stopped without getting it.
+    Withheld,
+    Read,
 }
 
 /// What has become of an approval or a question, beside its outcome.
@@ -230,6 +242,8 @@ impl CallState {
             changed: seq,
             ended: seq,
             is_kept,
+            is_made_at_most_once: false,
+            reference: ReferenceUse::Unread,
             cancelling: Cancelling::default(),
             verdict: None,
             question: call.kind.asks(&call.target).then(Box::default),
@@ -251,6 +265,12 @@ impl Workflow {
             return None;
         };
         Some((step, self.calls.get(&step)?))
+    }
+
+    /// The call with this id, to change it.
+    pub(in crate::run) fn find_mut(&mut self, id: &str) -> Option<&mut CallState> {
+        let (step, _) = self.find(id)?;
+        self.calls.get_mut(&step)
     }
 
     /// The call with this id, also if it is a proxied one.
@@ -356,4 +376,6 @@ pub(in crate::run) struct Unanswered {
     pub(in crate::run) same: BTreeSet<StepIndex>,
     /// The calls that the entry sent. The answer tells the function to start those that are local and now running.
     pub(in crate::run) sent: Vec<StepIndex>,
+    /// The ids of the local calls among them that must not get their `reference` in the attempt that starts.
+    pub(in crate::run) without_reference: BTreeSet<Arc<str>>,
 }

@@ -19,7 +19,9 @@ mod proxy;
 mod questions;
 mod races;
 mod random;
+mod references;
 mod rehearsals;
+mod renames;
 mod replaced;
 mod replays;
 mod rounds;
@@ -27,6 +29,7 @@ mod sent;
 mod signal_names;
 mod signals;
 mod skipped;
+mod stricter;
 mod threads;
 mod traces;
 mod undos;
@@ -317,6 +320,13 @@ impl Flow {
         let answer = self.turn([input]).answers[0].clone();
         self.read.insert((code, attempt), answer.after);
         answer
+    }
+
+    /// The worker of `order` stops, and one of this version takes the function over. Returns the record as it gets it.
+    #[track_caller]
+    fn replay_on(&mut self, version: &str) -> Answer {
+        self.report("order:code", Outcome::Released);
+        self.take_as("order", version)
     }
 
     /// Makes a local call and completes it.

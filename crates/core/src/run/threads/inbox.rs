@@ -13,8 +13,9 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use crate::event::{AddedCall, CallKind, Guard, INBOX};
 use crate::ids::{RunId, StepIndex};
+use crate::plan::Delivery;
 use crate::run::state::workflows::CallState;
-use crate::run::{Run, StepStatus};
+use crate::run::{Run, StepState, StepStatus};
 use crate::time::Timestamp;
 
 /// The inbox calls of a run.
@@ -129,7 +130,16 @@ impl Run {
                     .output(step)
                     .is_some_and(|list| list.size() > "[]".len())
         };
+        // A tool may have got a stricter declaration between the call and its start.
+        let has_begun_once = || {
+            let delivery = self.step(step).and_then(StepState::recorded_delivery);
+            delivery == Some(Delivery::AtMostOnce) || self.reconcile(step).is_some()
+        };
         match self.recorded_call(step) {
+            Some(_) if self.is_made_at_most_once(step) => Guard::AtMostOnce,
+            Some(call) if call.kind == CallKind::Tool && call.has_effect() && has_begun_once() => {
+                Guard::AtMostOnce
+            }
             Some(call) if call.kind != CallKind::Wait => call.guard,
             Some(_) if self.is_inbox(step) && has_messages() => Guard::AtMostOnce,
             Some(_) | None => Guard::Ignored,

@@ -173,7 +173,7 @@ impl Run {
         started.dedup();
         for step in started.iter().filter(|step| record.running.contains(step)) {
             answer.start.extend(self.local_start(*step));
-            answer.record.extend(self.terms_of_start(*step));
+            answer.record.extend(self.terms_of_start(*step, entry));
             answer.record.extend(self.input_of_start(*step));
         }
         answer
@@ -264,14 +264,19 @@ impl Run {
         })
     }
 
-    /// An item that tells a starting local call about its approval, and how often its reference has changed.
-    fn terms_of_start(&self, step: StepIndex) -> Option<Item> {
-        let terms = match (self.repeats(step), self.approval(step)) {
-            (0, None) => return None,
+    /// An item that tells a starting local call about its approval, how often its reference has changed, and whether
+    /// that is withheld from its code.
+    fn terms_of_start(&self, step: StepIndex, entry: &Unanswered) -> Option<Item> {
+        let call = &self.recorded_call(step)?.id;
+        let is_withheld = entry.without_reference.contains(call);
+        let mut terms = match (self.repeats(step), self.approval(step)) {
+            (0, None) if !is_withheld => return None,
             (repeats, None) => json!({ "repeats": repeats }),
             (repeats, Some(approval)) => json!({ "repeats": repeats, "approval": approval }),
         };
-        let call = &self.recorded_call(step)?.id;
+        if is_withheld {
+            terms["withhold_reference"] = json!(true);
+        }
         Some(Item {
             id: ValueId::StartTerms { call }.pack().into(),
             value: Some(Json::from_value(&terms)),

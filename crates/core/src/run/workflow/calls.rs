@@ -23,7 +23,7 @@ use super::request::{Reader, Request};
 use crate::event::{CallKind, Divergence, Event, Guard, RecordedCall, SLEEP};
 use crate::ids::{Attempt, Seq, StepIndex};
 use crate::limits;
-use crate::plan::{Delivery, Plan, Step};
+use crate::plan::{Plan, Step};
 use crate::run::StepStatus;
 use crate::run::machine::advance::failed;
 use crate::run::machine::round;
@@ -38,12 +38,7 @@ impl Deciding<'_, '_> {
         if entry.calls.is_empty() {
             return Ok(());
         }
-        let (record, catalog) = (self.record()?, self.run.live.catalog.get());
-        let reader = Reader {
-            catalog,
-            limits: self.cx.limits,
-            now: self.cx.now,
-        };
+        let (record, reader) = (self.record()?, self.reader());
         // Parse the new and the dormant calls; any other call gets `None`. A dormant call inherits its earlier need for
         // an approval, so that an edit of the code cannot remove that.
         let read = |call: &Call| match record.find(&call.id) {
@@ -66,12 +61,14 @@ impl Deciding<'_, '_> {
             if let Some(divergence) = self.run.guard(self.workflow, entry, &mut requests) {
                 return self.hold(divergence, entry);
             }
+            self.guard_renames(entry)?;
             self.note_position(entry, &requests)?;
         }
         if requests.iter().any(Option::is_some) {
             self.note_rules(entry)?;
         }
         for (call, request) in entry.calls.iter().zip(requests) {
+            let is_recorded = request.is_none();
             if let Some(request) = request.filter(|_| !self.is_stopped()) {
                 self.take_request(request)?;
             }
@@ -83,6 +80,9 @@ impl Deciding<'_, '_> {
             // The function awaits this call again, even if it had given it up.
             self.run.live.functions.given_up.remove(&step);
             if may_start && !self.is_stopped() && !self.run.is_paused() {
+                if is_recorded {
+                    self.tighten_before_start(step, call)?;
+                }
                 self.run.start_local(self.cx, step, call);
                 self.commit()?;
             } else if self.run.needs_renewal(self.record()?, step) && !self.is_stopped() {
@@ -91,6 +91,15 @@ impl Deciding<'_, '_> {
             self.reply.sent.push(step);
         }
         Ok(())
+    }
+
+    /// The context for parsing the calls of this entry.
+    pub(super) fn reader(&self) -> Reader<'_> {
+        Reader {
+            catalog: self.run.live.catalog.get(),
+            limits: self.cx.limits,
+            now: self.cx.now,
+        }
     }
 
     /// The last event that the function had read when it sent this entry. Whatever the entry claims, that cannot be an
@@ -142,7 +151,10 @@ impl Deciding<'_, '_> {
                 )?;
                 step
             }
-            Some((_, call)) if call.stage == Stage::Dormant => self.add(&mut request)?,
+            Some((earlier, call)) if call.stage == Stage::Dormant => {
+                self.run.pass_safeguards_on(earlier, &mut request);
+                self.add(&mut request)?
+            }
             // The function wants to read a wait after all whose signal has gone back, so it has to wait anew.
             Some((step, _)) if self.run.has_returned_signal(step) => self.add(&mut request)?,
             None if !record.ids.contains_key(&request.id) => self.add(&mut request)?,
@@ -154,14 +166,7 @@ impl Deciding<'_, '_> {
         if request.guard == Guard::AtMostOnce || self.run.asks_own_model(step) {
             self.serving().follow_errors_by_call(step);
         }
-        // Record the option `reconcile` before the call starts, so that the call can be looked up if it gets no answer.
-        if let Some(terms) = request.reconcile.take()
-            && self.run.reconcile(step).is_none()
-            && self.run.delivery(step) == Delivery::AtMostOnce
-            && !self.run.is_replay()
-        {
-            self.apply(self.run.about(step, terms))?;
-        }
+        self.take_safeguards(step, &mut request)?;
         self.allow_interruption(step, &request)?;
         let is_new = self.run.status_of(step) == Some(StepStatus::Pending);
         if let Some(error) = request.refusal.filter(|_| is_new) {
@@ -205,7 +210,7 @@ impl Deciding<'_, '_> {
                 && !round::is_same(&call.input, &request.input);
             call.kind == request.kind
                 && call.kind != CallKind::Invalid
-                && Some(call.form) == form
+                && (Some(call.form) == form || self.run.is_only_stricter(call, request))
                 && !has_other_terms
                 && self.run.has_clean_up(step) == request.has_clean_up()
                 && request.replaces.is_none()

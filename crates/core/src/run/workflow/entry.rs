@@ -91,6 +91,7 @@ impl Run {
             events: (self.seq, self.seq),
             same: BTreeSet::new(),
             sent: Vec::new(),
+            without_reference: BTreeSet::new(),
         };
         if let Some(workflow) = workflow.filter(|_| versus_highest.is_ge()) {
             self.live.payloads.forget_reads();
@@ -148,6 +149,7 @@ impl<'l> Deciding<'_, 'l> {
             entry.proxy.iter().for_each(|opening| serving.open(opening));
             serving.list_unrecorded(entry.unrecorded.clone());
         }
+        self.note_references(entry)?;
         // Results count even in a run that is being cancelled, since their calls have had their effects.
         let mut must_replay = false;
         for result in &entry.results {
@@ -305,7 +307,9 @@ impl<'l> Deciding<'_, 'l> {
             return Ok(false);
         };
         // If the call is not running, its attempt has ended already, for example because this entry is a repeat.
-        if record.running.contains(&step) {
+        if record.running.contains(&step) && result.stopped {
+            self.stop_at_reference(step, &result.id)?;
+        } else if record.running.contains(&step) {
             if !self.run.live.requests.claims.is_empty() {
                 self.serving().warn_of_unused(&Some(result.id.clone()));
             }

@@ -11,10 +11,12 @@
 //! `repeat` or `fail`, or until a new code version no longer causes the hold.
 //!
 //! A new call is also held while the function has skipped something that the call may depend on: an approval or a
-//! question ([`questions`]), or what its SDK reports as missed, such as a timer that has fired.
+//! question ([`questions`]), or what its SDK reports as missed, such as a timer that has fired. On new code, it is held if
+//! its arguments and its use of `reference` suggest that an at-most-once call has moved into it ([`renames`]).
 
 mod forks;
 mod questions;
+mod renames;
 
 use std::collections::{BTreeMap, BTreeSet, HashSet};
 use std::sync::Arc;

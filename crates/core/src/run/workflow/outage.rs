@@ -164,10 +164,8 @@ impl Run {
         mut failed: Vec<StepIndex>,
     ) -> Vec<StepIndex> {
         if let Some(record) = self.record(workflow).filter(|_| !failed.is_empty()) {
-            let is_once = |step: StepIndex| {
-                self.recorded_call(step)
-                    .is_some_and(|it| it.guard == Guard::AtMostOnce)
-            };
+            let is_once =
+                |step: StepIndex| !self.is_wait(step) && self.guard_of(step) == Guard::AtMostOnce;
             let effect = record.calls.iter().rfind(|(step, _)| is_once(**step));
             let effect = effect.map(|(_, call)| call.added);
             failed.retain(|step| record.calls.get(step).map(|call| call.ended) > effect);

@@ -46,6 +46,8 @@ pub(super) struct Request {
     pub(super) approve: Option<ApprovalTerms>,
     /// Whether a stop ends its running attempt.
     pub(super) is_interruptible: bool,
+    /// Whether it is a step or a call of a tool that must not be repeated. A transaction may be, whatever its `guard` is.
+    pub(super) is_at_most_once: bool,
     /// The event that records its option `reconcile`.
     pub(super) reconcile: Option<Event>,
     /// The id of the recorded call that this one replaces, because the attempt has not made that call again. The guard
@@ -75,7 +77,7 @@ impl Request {
     pub(super) fn refuse(&mut self, error: ToolError) {
         (self.kind, self.guard) = (CallKind::Invalid, Guard::Ignored);
         (self.undo, self.replaces, self.needs_approval) = (None, None, false);
-        self.is_interruptible = false;
+        (self.is_interruptible, self.is_at_most_once) = (false, false);
         self.form = Json::from_trusted(PURE);
         self.refusal = Some(error);
     }
@@ -154,6 +156,7 @@ impl Reader<'_> {
             needs_approval: false,
             approve: None,
             is_interruptible: false,
+            is_at_most_once: false,
             reconcile: None,
             replaces: None,
             refusal: None,
@@ -212,6 +215,8 @@ impl Reader<'_> {
         if let Some(timeout) = options.timeout.take_if(|_| request.kind == CallKind::Wait) {
             request.input = waits::with_timeout(&request.input, &timeout)?;
         }
+        request.is_at_most_once = request.guard == Guard::AtMostOnce
+            && (call.step.is_some() || call.tool.as_deref().is_some_and(|tool| tool != AGENT));
         let is_transaction = options.transaction && request.kind == CallKind::Step;
         // `step` is empty only for a local call that has got one of the common forms.
         if !step.is_empty() {

@@ -50,6 +50,7 @@ pub(super) fn describe(schemas: &mut Value) {
         named::<tools::WorkflowSettings>,
         named::<waits::OpenWait>,
         named::<waits::Waiting>,
+        named::<work::DescribedCallResult>,
         named::<work::DescribedEntry>,
         named::<work::DescribedTaskError>,
         named::<work::RecordedError>,

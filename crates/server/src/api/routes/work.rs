@@ -311,6 +311,7 @@ fn task(given: AssignedTask, understood: Understood) -> Task {
             ("cause", understood.causes),
             ("stay", given.may_stay),
             ("drop", takes_drops),
+            ("referenced", takes_drops),
         ]
         .into_iter()
         .filter(|(_, is_accepted)| *is_accepted)

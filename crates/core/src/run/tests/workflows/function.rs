@@ -364,6 +364,7 @@ impl Function {
                 ..CallError::default()
             }),
             changes: None,
+            stopped: false,
             ahead: false,
             is_changed: false,
         });

@@ -340,6 +340,53 @@ fn a_changed_effect_would_be_held_and_shows_both_calls() {
     assert_eq!(inputs, [json!({"id": "0_1"}), json!({"id": "0_0"})]);
 }
 
+/// The forecast for a run that has paid, under code that first makes this call with the payment's argument.
+fn rehearse_before_payment(step: &str, input: Value) -> Forecast {
+    let (source, _) = waiting(&program(&[Once, Approval]));
+    let mut replay = replay_of(&source);
+    let mut worker = Worker::begin(&mut replay, Some(source.bench.replayed()), "new", json!({}));
+    let mut call = local("new", step);
+    call["input"] = input;
+    worker.made.insert("new".into());
+    worker.say(json!({ "calls": [call] }));
+    worker.rest(true);
+    forecast_of(&replay)
+}
+
+#[test]
+fn a_payment_that_has_moved_would_be_held_or_may_be() {
+    let input = json!({"workflow": "payout", "input": {"id": "0_0"}});
+    let started = rehearse_before_payment("start_run", input);
+    assert_eq!(started.verdict, Verdict::WouldBeHeld);
+    assert!(started.reason.contains("starts a run"), "{started:?}");
+    for (id, is_suspect) in [("0_0", true), ("other", false)] {
+        let renamed = rehearse_before_payment("transfer", json!({ "id": id }));
+        assert_eq!(renamed.verdict, Verdict::CannotTell);
+        assert_eq!(renamed.reason.contains("reads its reference"), is_suspect);
+    }
+}
+
+#[test]
+fn a_call_that_was_made_at_most_once_when_it_began_is_rehearsed_as_such() {
+    let (mut source, mut ops) = (Flow::new(), program(&[Idempotent, Approval]));
+    let mut worker = Worker::begin(&mut source, None, "old", Value::Null);
+    worker.say(json!({"calls": [option(ops[0].call(), "approve", json!(true))]}));
+    source.turn([answer("order.s0.1", json!({"approved": true}))]);
+    ops[0].kind = Once;
+    assert_eq!(
+        rehearse_as(&source, &ops[..1], declaration(&ops)),
+        Forecast::default()
+    );
+    source.kill();
+    assert_eq!(
+        Worker::begin(&mut source, None, "old", Value::Null).run(&ops, 0),
+        [0]
+    );
+    ops.remove(0);
+    let removed = rehearse_as(&source, &ops, declaration(&ops));
+    assert_eq!(removed.verdict, Verdict::WouldBeHeld);
+}
+
 #[test]
 fn a_changed_request_question_or_pure_step_is_made_again() {
     let verdict = |at: usize| rehearse(&[Model, Pure, Approval], |ops| ops[at].input = 1);

@@ -98,6 +98,9 @@ impl Run {
     /// call concerned, so that the guard does not hold the next attempt for the same reason. That attempt reads the
     /// whole record, so none of this has to be announced as a change.
     pub(in crate::run) fn resolve_divergence(&mut self, code: StepIndex, answer: Resolution) {
+        if answer == Resolution::Keep {
+            self.hide_stopped_call(code);
+        }
         if let Some(record) = self
             .parent_of(code)
             .and_then(|workflow| self.record_mut(workflow))
@@ -109,12 +112,14 @@ impl Run {
                 return self.resume_code(code);
             }
             // `replaced` are the recorded calls that the new call may stand for. After `keep`, the SDK gives their
-            // results to the new call. Otherwise, or if there is no new call, the guard ignores them from now on.
+            // results to the new call. Otherwise, or if there is no new call, the guard ignores them from now on,
+            // unless they are also among `passed`.
             let site = divergence.call.as_ref().map(|call| call.site());
             let keep_for = site.clone().filter(|_| answer == Resolution::Keep);
             for step in &divergence.replaced {
                 if let Some(verdict) = record.verdict(*step) {
-                    verdict.is_lifted = keep_for.is_none();
+                    let is_passed = divergence.passed.binary_search(step).is_ok();
+                    verdict.is_lifted = keep_for.is_none() && !is_passed;
                     verdict.keep_for.clone_from(&keep_for);
                 }
             }

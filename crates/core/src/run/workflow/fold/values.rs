@@ -12,7 +12,7 @@ use std::sync::Arc;
 use crate::event::{Note, StoredNote};
 use crate::ids::{Seq, StepIndex};
 use crate::json::Json;
-use crate::run::state::workflows::{CallState, DrawnValue, Slot, Stage, Workflow};
+use crate::run::state::workflows::{CallState, DrawnValue, ReferenceUse, Slot, Stage, Workflow};
 use crate::run::{Run, StepStatus};
 use crate::time::Timestamp;
 use crate::workflow::ValueId;
@@ -77,6 +77,10 @@ impl Run {
                 }
                 return;
             }
+            Some(Note::CopiedFrom(source)) => {
+                record.versions.source = Some(source);
+                return;
+            }
             Some(note) => {
                 self.follow_note(workflow, note, at);
                 return;
@@ -124,6 +128,11 @@ impl Run {
                 let call = record.any_call(&call)?;
                 self.forget_error(workflow, call);
             }
+            Note::ReferenceRead(call) => record.find_mut(&call)?.reference = ReferenceUse::Read,
+            Note::ReferenceWithheld(call) => {
+                record.find_mut(&call)?.reference = ReferenceUse::Withheld;
+            }
+            Note::MadeAtMostOnce(call) => record.find_mut(&call)?.is_made_at_most_once = true,
             Note::IfCancelled(noted) => record.if_cancelled.follow(noted),
             Note::Rules(version) => record.rules = version,
             Note::SignalsUnread { unread, read } => {
@@ -141,6 +150,7 @@ impl Run {
             | Note::Used(_)
             | Note::Unused(_)
             | Note::SignalLeft(_)
+            | Note::CopiedFrom(_)
             | Note::ErrorFollowed(_) => {}
         }
         Some(())

@@ -166,11 +166,10 @@ impl Stop<'_> {
         (call.kind == CallKind::Step).then(|| names.iter().any(is_named))
     }
 
-    /// Whether `new` looks like the repeatable call `old` under another name: it has the same caller and input, and
+    /// Whether `new` looks like the call `old` under another name: it has the same caller and input, and
     /// the new code defines only the new step.
     fn is_renamed(&self, old: &RecordedCall, new: &RecordedCall) -> bool {
-        old.guard != Guard::AtMostOnce
-            && old.parent == new.parent
+        old.parent == new.parent
             && round::is_same(&old.input, &new.input)
             && (self.defines(old), self.defines(new)) == (Some(false), Some(true))
     }
@@ -183,7 +182,8 @@ impl Stop<'_> {
         let opening = |step| run.request_links(step).first().copied();
         let is_alike = |old: &StepIndex| {
             let Some(call) = run.recorded_call(*old).filter(|call| {
-                (call.kind, &call.target) == (new.kind, &new.target) || self.is_renamed(call, new)
+                (call.kind, &call.target) == (new.kind, &new.target)
+                    || run.guard_of(*old) != Guard::AtMostOnce && self.is_renamed(call, new)
             }) else {
                 return false;
             };
@@ -293,7 +293,7 @@ impl Stop<'_> {
         let is_removed = |step: &&StepIndex| {
             let found = self.record.calls.get(*step).zip(run.recorded_call(**step));
             found.is_some_and(|(state, call)| {
-                call.guard == Guard::AtMostOnce
+                run.guard_of(**step) == Guard::AtMostOnce
                     && run.is_guarded(**step, state)
                     && !state.is_kept
                     && state.verdict.is_none()
@@ -385,6 +385,10 @@ impl Stop<'_> {
                 (Some(caller), _) => format!(
                     "the recorded call {name} is inside the step {}, which has not ended; if its body only calls models and other steps, declare it with replay=\"enter\"",
                     run.name_of(caller)
+                ),
+                (None, Some(new)) if run.would_be_stopped(*new, left) => format!(
+                    "the function needs the result of the new call {} before it reaches the recorded call {name}, which may not be repeated; they share an argument, so the run is held if that step reads its reference",
+                    run.name_of(*new)
                 ),
                 (None, Some(new)) => format!(
                     "the function needs the result of the new call {} before it reaches the recorded call {name}",

@@ -95,6 +95,24 @@ pub(super) struct DescribedEntry {
     /// before its next attempt.
     #[schema(required = false)]
     if_cancelled: Vec<crane_api_types::NewWarning>,
+    /// Local calls whose own code has read its `reference` since the last entry. Send it only if the task accepts
+    /// `referenced`.
+    #[schema(required = false)]
+    referenced: Vec<String>,
+}
+
+/// How an attempt of a local call has ended: with an output or with an error.
+#[derive(Serialize, ToSchema)]
+#[schema(as = CallResult)]
+#[allow(dead_code, reason = "read by the derive alone")]
+pub(super) struct DescribedCallResult {
+    #[serde(flatten)]
+    #[schema(inline)]
+    released: crane_api_types::CallResult,
+    /// In place of both: the code has asked for a `reference` that its start withholds, and was stopped there. Send it only
+    /// if the task accepts `referenced`.
+    #[schema(required = false)]
+    stopped: bool,
 }
 
 /// Why a recorded call has failed.

@@ -15,7 +15,7 @@ use crane_actors::workers::messages::EntryBatch;
 use crane_api_types::{EntriesRequest, EntriesResponse, ErrorType};
 use crane_core::model::LLM;
 use crane_core::warning::WarningKind;
-use crane_core::workflow::{Answer, Call, Callee, WorkflowEntry};
+use crane_core::workflow::{Answer, Call, Callee, LocalResult, WorkflowEntry};
 use crane_core::{Json, limits};
 use serde::{Deserialize, Serialize};
 
@@ -160,6 +160,13 @@ fn check(caller: &Principal, session: &str, entries: &[WorkflowEntry]) -> Result
             if output.is_some() && error.is_some() {
                 refuse(member, "has both output and error; leave one out");
             }
+        }
+        let has_outcome = |it: &LocalResult| it.output.is_some() || it.error.is_some();
+        if (entry.results.iter()).any(|result| result.stopped && has_outcome(result)) {
+            refuse(
+                "results",
+                "has stopped beside an output or an error; leave one out",
+            );
         }
         check_forms(entry, &mut refuse);
         if entry.suspend && entry.end.is_some() {
