@@ -61,6 +61,11 @@ def accepts_drop(task: Mapping[str, Any]) -> bool:
     return "drop" in task.get("accepts", ())
 
 
+def accepts_referenced(task: Mapping[str, Any]) -> bool:
+    """Whether all nodes know the member `referenced` of entries, and `stopped` of results."""
+    return "referenced" in task.get("accepts", ())
+
+
 def cause_in_message(message: str) -> ReportedCause | None:
     """The cause that a node reads in an error which a worker sends without the member `cause`."""
     for cause, phrase in _PHRASES.items():

@@ -21,8 +21,8 @@ import { checkLateFailure, warnOfDropped } from './unawaited.js'
 import { warn } from './warnings.js'
 import type { Start } from './wire.js'
 
-/** How code has ended: with the JSON of its output, or with a failure. */
-export type Outcome = { output: string } | { failure: Failure }
+/** How code has ended: with the JSON of its output, or with a failure, which may be a stop at its reference. */
+export type Outcome = { output: string } | { failure: Failure; isStopped?: boolean }
 
 /** An attempt of a step, until its result is in the outbox. */
 interface Running {
@@ -114,13 +114,24 @@ export class Bodies {
 
   /** Ends the running attempt of a step, whose body may go on. */
   timeOut(scope: Scope): void {
+    const message = `timed out after ${scope.call!.request.body!.timeoutMs}ms`
+    const failure: Failure = { kind: 'timeout', message, ...trace(this.attempt.task, undefined, scope.logged) }
+    this.#cutOff(scope, { failure }, 'timeout')
+  }
+
+  /** Ends the running attempt of a step that has asked for a reference which the node withholds. */
+  stopAtReference(scope: Scope): void {
+    if (scope.isOver || this.attempt.isClosed) return
+    this.#cutOff(scope, { failure: { kind: 'transient', message: 'stopped' }, isStopped: true }, 'interrupted')
+  }
+
+  #cutOff(scope: Scope, outcome: Outcome, reason: string): void {
     const { call, returned } = this.#steps.get(scope.id!)!
-    const { timeoutMs, watch } = call.request.body!
-    const message = `timed out after ${timeoutMs}ms`
+    const { watch } = call.request.body!
     this.attempt.overdue.add(scope)
     scope.thrown = true
-    this.#finish(scope, { failure: { kind: 'timeout', message, ...trace(this.attempt.task, undefined, scope.logged) } })
-    scope.abort('timeout')
+    this.#finish(scope, outcome)
+    scope.abort(reason)
     // The changes of an attempt that is running include those of this one.
     void returned?.then(() => this.#isRunning(call) || watch?.outlive(call))
   }

@@ -202,6 +202,10 @@ export class Calls {
       const result: Result = { list: 'results', id, attempt, isUnique, changes, json: '' }
       result.late = this.attempt.bodies.asLate(scope, outcome)
       this.attempt.outbox.push(result)
+      if ('failure' in outcome && outcome.isStopped) {
+        result.json = `${head},"stopped":true}`
+        continue
+      }
       call.hasFailed = 'failure' in outcome
       call.isInDoubt = isUnique && 'failure' in outcome && leavesDoubt(outcome.failure)
       if ('failure' in outcome) {

@@ -135,9 +135,10 @@ export class Execution implements EntrySource, Evictable {
   }
 
   refused(error: Error): void {
-    const { pieces } = this.#entry!
+    const { pieces, referenced = [] } = this.#entry!
     this.#entry = undefined
     if (this.isOver) return
+    for (const id of referenced) (this.attempt.outbox.referenced ??= new Set()).add(id)
     this.attempt.signals.untold()
     const [piece] = pieces
     const replay = () => (this.#wantsReplay = true)
@@ -302,7 +303,10 @@ export class Execution implements EntrySource, Evictable {
 
   #send(entry: Entry): void {
     this.#entry = entry
-    this.attempt.outbox.sending = entry.pieces
+    const { outbox } = this.attempt
+    outbox.sending = entry.pieces
+    entry.referenced = outbox.referenced
+    outbox.referenced = undefined
     this.#hasNews = false
     if (this.overdue.isUsed && this.#takesOverdue) entry.overdue = this.overdue.ids
     if (this.rehearsal && !this.#after) entry.rehearsal = declared(this.task.tool)

@@ -38,6 +38,8 @@ export class Outbox {
   pieces: Piece[] = []
   /** The pieces of the entry that is on its way. */
   sending: readonly Piece[] = []
+  /** The steps that have read their references. They go with the next entry, and never cause one. */
+  referenced: Set<string> | undefined
   #unrecorded: Set<string> | undefined
 
   push(piece: Piece): void {
@@ -70,6 +72,8 @@ export class Entry {
   missed: string | undefined
   /** The calls whose bodies go on after their timeouts. */
   overdue: string[] | undefined
+  /** The steps that have read their references. */
+  referenced: Set<string> | undefined
   /** The JSON of the member `rehearsal`. */
   rehearsal: string | undefined
   isTentative = false
@@ -109,6 +113,7 @@ export class Entry {
     const unreached = this.unreached && [...this.unreached]
     if (unreached?.length) json += `,"unreached":${JSON.stringify(unreached)}`
     if (this.overdue?.length) json += `,"overdue":${JSON.stringify(this.overdue)}`
+    if (this.referenced) json += `,"referenced":${JSON.stringify([...this.referenced])}`
     if (this.missed) json += `,"missed":${this.missed}`
     if (this.rehearsal) json += `,"rehearsal":${this.rehearsal}`
     if (this.isTentative) json += ',"tentative":true'

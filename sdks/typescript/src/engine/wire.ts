@@ -48,6 +48,8 @@ export interface Start {
   repeats?: number
   /** Also comes from `startFacts`. */
   approval?: Approval
+  /** Whether the body must be stopped if it reads its reference. It comes from `startFacts`, too. */
+  withhold_reference?: boolean
 }
 
 /** The answer to an entry. */

@@ -8,7 +8,7 @@ import { make } from '../engine/calls.js'
 import { race } from '../engine/drops.js'
 import { type CallOptions, type Target, targetOf } from '../engine/options.js'
 import type { Recorded } from '../engine/recorded-outputs.js'
-import { referenceOf } from '../engine/references.js'
+import { readReference } from '../engine/references.js'
 import { currentScope, type Scope } from '../engine/scope.js'
 import { Times } from '../engine/times.js'
 import { Turn } from '../engine/turn.js'
@@ -75,7 +75,7 @@ export class Flow<M = unknown> {
    * idempotency key. It changes only after an undo, or a repeat that a person has ordered.
    */
   get reference(): string {
-    return referenceOf(this.#scope)
+    return readReference(this.#scope)
   }
 
   /** Inside a step, a tool or a look-up: the yes that the call has waited for, if it has needed one. */

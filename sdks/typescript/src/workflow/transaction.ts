@@ -5,6 +5,7 @@ import type { z } from 'zod'
 import { checkOptions } from '../engine/options.js'
 import { Origin } from '../engine/origins.js'
 import type { Recorded } from '../engine/recorded-outputs.js'
+import { referenceOf } from '../engine/references.js'
 import { currentScope, currentTool } from '../engine/scope.js'
 import type { Database } from '../engine/transaction-table.js'
 import { undoOnce } from '../engine/transaction-undos.js'
@@ -12,7 +13,6 @@ import { transact, Transaction } from '../engine/transactions.js'
 import { Permanent } from '../errors.js'
 import { fromPool, type PgClient, type PgPool } from '../integrations/pg-pool.js'
 import { knownParameters, parametersOf } from '../support/parameters.js'
-import { current } from './flow.js'
 import { addStep } from './step-tools.js'
 import { define, SETTINGS, type StepFunction, type StepSettings } from './step.js'
 import { servedSteps } from './tool-flow.js'
@@ -67,7 +67,7 @@ export function transaction(
     if (context && servedSteps.get(context) === name) return undoOnce(database, what, context, work)
     const scope = currentScope()
     if (scope?.call?.request.body?.fn !== body) return transact(database, work, new AbortController().signal)
-    scope.committed = await new Transaction(scope, current().reference, database, work).run()
+    scope.committed = await new Transaction(scope, referenceOf(scope), database, work).run()
     return undefined
   }
 

@@ -18,6 +18,8 @@ if TYPE_CHECKING:
 
 ENTRY_BYTES = 900_000
 """What an entry is filled to. A single larger part goes alone."""
+STOPPED: dict[str, Any] = {"kind": "transient", "message": "the step was stopped when it read its reference"}
+"""The outcome of a body that has asked for a reference which the node withholds."""
 _USUAL_END = b'],"tentative":true}'
 
 
@@ -37,6 +39,8 @@ class Result:
         attempt = b'","attempt":1' if self.attempt == 1 else b'","attempt":%d' % self.attempt
         changes = b',"changes":' + self.changes if self.changes else b""
         if not isinstance(outcome, bytes):
+            if outcome is STOPPED:
+                return b'{"id":"%b%b%b,"stopped":true}' % (call.id.encode(), attempt, changes)
             return b'{"id":"%b%b%b,"error":%b}' % (call.id.encode(), attempt, changes, encode(outcome))
         end = b',"ahead":true}' if call.is_ahead else b"}"
         return b"".join((b'{"id":"', call.id.encode(), attempt, changes, b',"output":', outcome, end))
@@ -55,6 +59,7 @@ class Entry:
     """`Record.claims` when it was written."""
     notes: dict[str, Any] | None = None
     drops: dict[str, None] | None = None
+    referenced: dict[str, None] | None = None
     put_off_by: Endpoint | None = None
     """The node that has last answered it with `later`."""
     sent_at: float = 0.0
@@ -73,6 +78,8 @@ class Outbox:
         """Values of the SDK's own, which are stored with the next call."""
         self.cancels: dict[str, None] = {}
         self.drops: dict[str, None] = {}
+        self.referenced: dict[str, None] = {}
+        """The steps that have read their references. They go with the next entry, and never cause one."""
         self.calls: dict[Call, None] = {}
         self.gate: SignalGate | None = None
         self.notes: dict[str, Any] = {}
@@ -125,7 +132,9 @@ class Outbox:
         results, values, calls, record = self.results, self.values, self.calls, self._record
         if self.cancels or self.doubted is not None or self.is_careful or record.unreached or self.missed:
             return self._take_any(is_reading, overdue)
-        if len(calls) != 1 or len(results) > 1 or self.drops or (self.gate and self.gate.concerns_entries):
+        if self.drops or self.referenced or (self.gate and self.gate.concerns_entries):
+            return self._take_any(is_reading, overdue)
+        if len(calls) != 1 or len(results) > 1:
             return self._take_any(is_reading, overdue)
         # The usual entry has one call, the result before it, and nothing for the guard.
         (call,) = calls
@@ -156,6 +165,7 @@ class Outbox:
     def restore_drops(self, entry: Entry) -> None:
         """Takes back what the node has not learned from a refused entry, whichever part of it was at fault."""
         self.drops |= entry.drops or {}
+        self.referenced |= entry.referenced or {}
         if self.gate:
             self.gate.is_owed = True
 
@@ -182,6 +192,9 @@ class Outbox:
             self._add_rehearsal(parts)
         if self.gate and (self.gate.waits or self.gate.is_owed):
             self._add_blocked(self.gate, entry, parts)
+        if self.referenced:
+            parts.append(b'"referenced":%b' % encode(list(self.referenced)))
+            entry.referenced, self.referenced = self.referenced, {}
         if self.gate and (unread := self.gate.unread):
             parts.append(b'"unread":%b' % encode(unread))
         entry.body = b",".join(parts) + b"}"

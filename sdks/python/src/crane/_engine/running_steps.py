@@ -74,6 +74,16 @@ def finish(attempt: "Attempt", scope: Scope, outcome: bytes | dict[str, Any], is
     return False
 
 
+def cut_off(attempt: "Attempt", scope: Scope, outcome: dict[str, Any]) -> None:
+    """Ends the attempt of a body that has not returned, and tells that body to stop."""
+    if call := scope.call:
+        call.body.raised = None
+        if call.watch:
+            call.watch.end(scope)
+    finish(attempt, scope, outcome)
+    attempt.host.interrupt(scope)
+
+
 def _may_run_ahead(attempt: "Attempt", call: Call) -> bool:
     scope, host = call.scope, attempt.host
     # Inside a step, the status `replay` would have to abandon that step too.

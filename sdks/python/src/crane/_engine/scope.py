@@ -66,7 +66,7 @@ class Scope:
     """Set once its threads make recorded changes again."""
 
     facts: Facts = {}
-    """What has come with the start of a body that is approved, or repeated under a new reference."""
+    """What has come with the start of a body that is approved, or whose reference is new or withheld."""
 
     outlasts: Callable[[], bool] | None = None
     """Set by a transaction, and asked under the lock at its deadline: whether the attempt has to go on."""

@@ -188,13 +188,9 @@ def _time_out(attempt: Attempt, now: float) -> None:
         if scope.deadline is not None and now >= scope.deadline and not scope.is_closed:
             if scope.outlasts and scope.outlasts():
                 continue
-            call.body.raised = None
-            if call.watch:
-                call.watch.end(scope)
             message = f"{call.form.what} has not ended within its timeout of {call.form.timeout:g}s"
             error = Failure("timeout", message).members(attempt.accepts_cause)
-            running_steps.finish(attempt, scope, error | trace(attempt.task, "", scope.logged))
-            attempt.host.interrupt(scope)
+            running_steps.cut_off(attempt, scope, error | trace(attempt.task, "", scope.logged))
 
 
 def _insist(execution: "Execution", now: float) -> None:

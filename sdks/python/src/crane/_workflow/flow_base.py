@@ -9,6 +9,7 @@ from uuid import UUID, uuid4
 
 from pydantic import BaseModel
 
+from .._engine import references
 from .._engine.attempt import Attempt
 from .._engine.call import Call
 from .._engine.identity import Unlisted, digest
@@ -59,7 +60,7 @@ class Basics(Unlisted):
 
         Its 32 hex digits change only after an undo, or a repeat that a person has ordered.
         """
-        return self._scope.reference
+        return references.read(self._scope)
 
     @property
     def approval(self) -> Approval | None:

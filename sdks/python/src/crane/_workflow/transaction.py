@@ -13,7 +13,6 @@ from .._engine.transactions import Transaction
 from .._integrations.connections import Connection, Database
 from .._support.blocking import finish
 from .._support.callables import Described, signature
-from .flow import Flow
 from .step import StepFunction, decorator
 
 if TYPE_CHECKING:
@@ -88,7 +87,7 @@ def _in_transaction(function: Callable[..., Any], described: Described, database
 async def _run(database: Database, bind: Callable[[], Callable[[Any], Any]]) -> Any:
     scope = current.get()
     if scope and scope.call and scope.call.form.transaction == database.check_caller and not scope.outlasts:
-        attempt = Transaction(scope.call, scope, Flow(scope.attempt).reference, lambda: Connection(database))
+        attempt = Transaction(scope.call, scope, scope.reference, lambda: Connection(database))
         # An attempt that finds its row has its result, whatever the arguments are by now.
         scope.committed = await attempt.run(lambda db: recorded_inputs.restore(scope, bind)()(db))
         return None
