@@ -155,7 +155,11 @@ impl Run {
                 && self.step(*call).is_some_and(was_made)
                 && self.was_called_with(agent, *call, input) == Some(true)
         })?;
-        let (address, status) = (self.address(earlier)?, self.step(earlier)?.status.as_str());
+        let address = self.address(earlier)?;
+        let status = match self.effect_state(earlier).is_in_doubt() {
+            true => "may have had its effect",
+            false => self.step(earlier)?.status.as_str(),
+        };
         Some(format!(
             "Warning: the earlier call {address} had the same arguments and {status}."
         ))
@@ -170,8 +174,10 @@ impl Run {
                 && (state.is_unanswered || kind == Some(ErrorKind::OutcomeUnknown))
         };
         let mut calls = self.facts.graph.parts_inside(agent).map(|part| part.first);
-        let earlier = calls
-            .rfind(|call| tool(*call) == tool(step) && self.step(*call).is_some_and(is_unknown))?;
+        let earlier = calls.rfind(|call| {
+            tool(*call) == tool(step)
+                && (self.step(*call).is_some_and(is_unknown) || self.may_have_had_effect(*call))
+        })?;
         self.address(earlier)
     }
 }

@@ -284,7 +284,8 @@ struct Marks<'a> {
 impl<'a> Marks<'a> {
     fn of(run: &'a Run) -> Self {
         let steps = (0..run.steps.len()).map(StepIndex::from_position);
-        let unknown = run.unknown_calls().chain(run.steps_with_unsettled_child());
+        let unknown = (run.unknown_calls().chain(run.possible_effects()))
+            .chain(run.steps_with_unsettled_child());
         Self {
             run,
             undone: steps.filter(|step| run.is_undone(*step)).collect(),

@@ -175,6 +175,32 @@ fn warns_when_an_earlier_call_had_the_same_arguments() {
 }
 
 #[test]
+fn an_approver_never_reads_that_a_call_failed_if_it_may_have_had_its_effect() {
+    for (delivery, warning) in [
+        ("at_most_once", "may already have had its effect"),
+        (
+            "at_least_once",
+            "had the same arguments and may have had its effect",
+        ),
+    ] {
+        let tools = json!([{"name": "mail.send", "approve": "always", "delivery": delivery}]);
+        let mut bench = Bench::started(&agent(json!({ "tools": tools })));
+        bench.reply("a.1", "", &[MAIL]);
+        bench.turn([decision("a.1.1", json!({"approved": true}))]);
+        while bench.run.status_of(bench.index("a.1.1")) == Some(StepStatus::Running) {
+            bench.fail("a.1.1", ErrorKind::Transient);
+            bench.wait(Duration::from_secs(20));
+            bench.turn([Input::TimerFired]);
+        }
+        bench.reply("a.2", "", &[MAIL]);
+        let asking = bench.run.step(bench.index("a.2.1")).unwrap();
+        let question = asking.question.as_deref().unwrap();
+        let expected = format!("Warning: the earlier call a.1.1 {warning}. Call");
+        assert!(question.starts_with(&expected), "{question}");
+    }
+}
+
+#[test]
 fn runs_no_calls_of_the_last_turn_until_a_retry() {
     let mut bench = Bench::empty();
     assert!(
