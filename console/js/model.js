@@ -170,6 +170,7 @@ export class Run {
     for (const step of this.steps) {
       const hasFailed = this.view.undo?.failed && this.byId.get(`${step.id}:undo`)?.status === "failed";
       if (step.undone) step.undoing = this.onlyCleansUp ? "cleaned_up" : "undone";
+      else if (this.view.undos_in_doubt?.includes(`${step.id}:undo`)) step.undoing = "undo_failed";
       else if (hasFailed) step.undoing = this.onlyCleansUp ? "clean_up_failed" : "undo_failed";
     }
   }

@@ -299,10 +299,12 @@ pub(super) fn state_details(run: &Run) -> String {
         false => "to undo",
     };
     let (completed, failed) = (undone(run), format!("not {}", undone(run)));
+    let in_doubt = u32::try_from(run.undos_left_in_doubt().count()).unwrap_or(u32::MAX);
     let undos = run.undo_counts().into_iter().flat_map(|undos| {
         [
             (undos.completed, completed),
-            (undos.failed, failed.as_str()),
+            (undos.failed.saturating_sub(in_doubt), failed.as_str()),
+            (in_doubt, "perhaps undone"),
             (undos.pending, pending),
         ]
     });

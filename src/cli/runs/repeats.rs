@@ -107,6 +107,9 @@ async fn describe(client: &Client, calls: &[PossibleEffect], total: usize) -> St
                 input.map(|input| format!("\n    input: {}", one_line(input.as_str(), CHARS))),
             );
         }
+        if call.step.as_str().ends_with(":undo") {
+            text += "\n    this is an undo: a retry goes on as though it had taken nothing back";
+        }
         text += &format!("\n    error: {}", one_line(&call.error, CHARS));
     }
     match total.saturating_sub(calls.len().min(NAMED)) {

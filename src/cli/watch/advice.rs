@@ -28,6 +28,8 @@ pub(super) fn print_undos_left(run: &Run, option: &str) {
         output::note(&format!(
             "warning: the undos are kept back, since a call was in doubt; when you know its outcome: crane runs undo {id}{option}"
         ));
+    } else if let Some(advice) = undos_left_in_doubt(run, option) {
+        output::note(&format!("warning: {advice}"));
     } else if has_failed_undos(run) {
         output::note(&format!(
             "warning: not all steps were {undone}; to try again: crane runs undo {id}{option}"
@@ -53,6 +55,20 @@ pub(super) fn print_undos_left(run: &Run, option: &str) {
             ));
         }
     }
+}
+
+/// What to do about the undos that a retry has left in doubt, if the run has any.
+fn undos_left_in_doubt(run: &Run, option: &str) -> Option<String> {
+    let undos = run.undos_left_in_doubt();
+    let undos = Vec::from_iter(undos.filter_map(|step| Some(run.address(step)?.to_string())));
+    (!undos.is_empty()).then(|| {
+        format!(
+            "the run has completed, but {} may have taken a step back before its retry. Check that, and then: crane runs \
+             mark-checked {}{option}",
+            undos.join(", "),
+            run.id
+        )
+    })
 }
 
 /// Prints how to continue a run that has failed or was cancelled, and what a retry may do twice. `option` holds the

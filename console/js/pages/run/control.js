@@ -53,6 +53,17 @@ function keptBack(view, undo) {
   );
 }
 
+/** The undos that a retry has left in doubt. They cannot be repeated, since the run has completed. */
+function leftInDoubt(run) {
+  const link = (step) => h("p", {}, h("a", { href: here({ step }) }, run.nameOf(step)));
+  return h(
+    ".callout",
+    { "data-status": "failed" },
+    "The run was retried while these undos were in doubt. Check whether they have taken a step back.",
+    run.view.undos_in_doubt.map(link),
+  );
+}
+
 /** How far the run has taken its steps back. `reopened` is called when a person has started undos. */
 export function undos(run, reopened) {
   const { view } = run;
@@ -68,6 +79,7 @@ export function undos(run, reopened) {
   };
   if (view.undos_kept_back) return keptBack(view, repeat);
   if (!view.undo) return null;
+  if (view.undos_in_doubt?.length === view.undo.failed) return leftInDoubt(run);
   const { completed, failed, pending } = view.undo;
   const [undo, undone, undos] = run.onlyCleansUp
     ? ["clean up", "cleaned up", "clean-ups"]

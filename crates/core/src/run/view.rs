@@ -108,6 +108,8 @@ struct OutcomesView<'a> {
     unknown_outcomes: Vec<Address>,
     #[serde(skip_serializing_if = "Vec::is_empty")]
     possible_effects: Vec<Address>,
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    undos_in_doubt: Vec<Address>,
     #[serde(skip_serializing_if = "<[_]>::is_empty")]
     late_results: &'a [LateResult],
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -169,6 +171,7 @@ pub fn run_view_as<'a>(run: &'a Run, status: RunStatus, node: &'a str) -> RunVie
         outcomes: OutcomesView {
             unknown_outcomes: addresses(run, run.unknown_calls()),
             possible_effects: addresses(run, run.possible_effects()),
+            undos_in_doubt: addresses(run, run.undos_left_in_doubt()),
             late_results: run.late_results(),
             outcomes_checked: run.outcomes_checked(),
             outcome_checks: &run.outcome_checks,

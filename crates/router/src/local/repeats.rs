@@ -55,12 +55,19 @@ impl Walk {
     }
 }
 
-/// The calls that a repetition of `run` would make again, with those of its children at any depth.
+/// The calls that a repetition of `run` would make again, with those of its children at any depth. There are none if
+/// the run would refuse the repetition because of its status.
 pub(crate) async fn find(
     runtime: &Runtime,
     run: &Run,
     how: Repetition,
 ) -> Result<Vec<PossibleEffect>, RouteError> {
+    let is_possible = how == Repetition::Anew
+        || run.status().is_reopenable()
+        || how == Repetition::Undo && run.has_undos_left();
+    if !is_possible {
+        return Ok(Vec::new());
+    }
     let mut walk = Walk::default();
     walk.visit(run, how, None);
     while !walk.open.is_empty() {
@@ -88,10 +95,7 @@ pub(crate) async fn guard(
     how: Repetition,
     options: &RetryOptions,
 ) -> Result<(), RouteError> {
-    // In any other state, the run refuses the command itself.
-    let Some(run) = runtime.load(id).await?.filter(|run| {
-        run.status().is_reopenable() || how == Repetition::Undo && run.has_undos_left()
-    }) else {
+    let Some(run) = runtime.load(id).await? else {
         return Ok(());
     };
     let is_named = |step: &Address| {
@@ -121,7 +125,7 @@ pub(crate) async fn guard(
         _ => "leave out refuse_unknown_outcomes if it had none".to_owned(),
     };
     let message = format!(
-        "the at-most-once call {subject} may have had an effect, so nothing was repeated; find out, and {advice}"
+        "the call {subject} may have had an effect, so nothing was repeated; find out, and {advice}"
     );
     Err(RouteError::new(ErrorKind::Conflict, message)
         .with(json!({ "steps": steps, "possible_effects": calls })))

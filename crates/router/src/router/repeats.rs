@@ -20,14 +20,8 @@ impl Router {
         how: Repetition,
     ) -> Result<Vec<PossibleEffect>, RouteError> {
         match self.runtime.load(id).await? {
-            Some(run)
-                if how == Repetition::Anew
-                    || run.status().is_reopenable()
-                    || how == Repetition::Undo && run.has_undos_left() =>
-            {
-                repeats::find(&self.runtime, &run, how).await
-            }
-            Some(_) | None => Ok(Vec::new()),
+            Some(run) => repeats::find(&self.runtime, &run, how).await,
+            None => Ok(Vec::new()),
         }
     }
 

@@ -17,12 +17,9 @@ use crate::codec::causes::repeat_not_allowed;
 use crate::event::{ChildEnd, Command, Event, FailedItem, FailureReason, ParentOrder, Restart};
 use crate::ids::{Address, PartIndex, StepIndex};
 use crate::limits::{FAILED_ITEM_CHARS, LISTED_FAILED_ITEMS};
-use crate::plan::{Delivery, Step};
 use crate::run::machine::context::Context;
 use crate::run::state::children::LastOrder;
-use crate::run::{
-    ChildRetry, EndDetail, Order, Phase, Repetition, Report, ReportedEnd, Run, StepStatus,
-};
+use crate::run::{ChildRetry, EndDetail, Order, Phase, Repetition, Report, ReportedEnd, Run};
 use crate::time::Timestamp;
 use crate::tool::{ErrorKind, ToolError};
 
@@ -60,32 +57,19 @@ impl Run {
     /// A call that reopening the run for this order would repeat, although it may have had its effect. A person must
     /// decide about it first.
     fn unknown_outcome(&self, order: &Order) -> Option<Address> {
-        // The call was settled as having had no effect, but it has reported a success since, or is still running.
-        let is_disputed = |step: StepIndex| {
+        // A retry repeats only what made the run fail, while a restart can repeat any step.
+        let (how, calls) = match self.must_restart(order) {
+            true => (Repetition::Anew, self.steps_without_result().collect()),
+            false => (Repetition::Retry, self.starting_over()),
+        };
+        // A call that was settled as not done may still have its effect for as long as its body runs.
+        let goes_on = |step: StepIndex| {
             self.was_settled_without_effect(step)
-                && (self.is_contradicted(step) || self.is_body_running(step))
-        };
-        // A retry repeats only what made the run fail. A restart can repeat any step, so below, every failed or
-        // cancelled at-most-once call that got no answer or is disputed counts, unless it is an undo.
-        if !self.must_restart(order) {
-            let disputed = || self.starting_over().into_iter().find(|it| is_disputed(*it));
-            return (self.unknown_outcomes().next()).or_else(|| self.address(disputed()?));
-        }
-        let mut failed = self
-            .steps_that_are(StepStatus::Failed)
-            .chain(self.steps_that_are(StepStatus::Cancelled));
-        let is_once = |step| {
-            self.definition(step).is_some_and(Step::is_call)
                 && self.facts.graph.undone_by(step).is_none()
-                && self.delivery(step) == Delivery::AtMostOnce
+                && self.is_body_running(step)
         };
-        self.address(
-            failed
-                .find(|(step, state)| {
-                    (state.is_unanswered || is_disputed(*step)) && is_once(*step)
-                })?
-                .0,
-        )
+        let mut calls = calls.into_iter();
+        self.address(calls.find(|step| self.must_be_named(*step, how) || goes_on(*step))?)
     }
 
     /// Applies an order. An order that both retries and cancels does both, so that a delayed earlier order cannot
@@ -123,8 +107,11 @@ impl Run {
             let released =
                 may_repeat.then(|| self.releasable(restart.as_deref(), &self.starting_over()));
             let must_warn = !may_repeat && matches!(order.command, Command::Run | Command::Pause);
-            let warnings =
-                must_warn.then(|| self.warn_of_repeats(restart.is_some(), &BTreeSet::new()));
+            let how = match restart {
+                Some(_) => Repetition::Anew,
+                None => Repetition::Retry,
+            };
+            let warnings = must_warn.then(|| self.warn_of_repeats(how, &BTreeSet::new()));
             cx.note(Event::RunReopened {
                 round: self.round.next(),
                 undo: order.command == Command::Undo,

@@ -68,6 +68,16 @@ pub enum Occasion {
         /// Whether the user wants to be asked about calls that have raised an error, too.
         is_guarded: bool,
     },
+    /// A retry of the run would go on as though a failed undo had taken nothing back. The earlier call is that undo.
+    RetryAfterUndo {
+        /// Whether the user wants to be asked.
+        is_guarded: bool,
+    },
+    /// A failed undo would be made again. The earlier call is that undo.
+    UndoAgain {
+        /// Whether the user wants to be asked.
+        is_guarded: bool,
+    },
     /// The run would undo the call.
     Undo,
 }
@@ -100,7 +110,12 @@ pub fn may_begin(occasion: Occasion, earlier: Earlier) -> Ruling {
     let reconciles = safeguard == Safeguard::Reconcile;
     match occasion {
         Occasion::Undo => undo(earlier),
-        _ if !state.stands() || safeguard == Safeguard::None => Ruling::Begin,
+        _ if !state.stands() => Ruling::Begin,
+
+        // The harm is not that the undo is repeated, so it does not matter whether that would be safe.
+        Occasion::RetryAfterUndo { is_guarded: true } => Ruling::Ask,
+        Occasion::RetryAfterUndo { is_guarded: false } => Ruling::Warn,
+        _ if safeguard == Safeguard::None => Ruling::Begin,
 
         Occasion::EqualCall(awaiting) => equal_call(awaiting, earlier),
         _ if !is_once => Ruling::Begin,
@@ -115,6 +130,9 @@ pub fn may_begin(occasion: Occasion, earlier: Earlier) -> Ruling {
 
         Occasion::LaterTurn if reconciles && state.is_in_doubt() => Ruling::Raise,
         Occasion::LaterTurn => Ruling::Begin,
+
+        Occasion::UndoAgain { is_guarded: true } => Ruling::Ask,
+        Occasion::UndoAgain { is_guarded: false } => Ruling::Warn,
 
         Occasion::Retry { is_guarded } | Occasion::Fork { is_guarded } => match state {
             EffectState::InDoubt(Doubted::Raised) if !is_guarded => Ruling::Warn,

@@ -5,7 +5,7 @@
 
 use super::Inheritance;
 use crate::ids::{RunId, StepIndex};
-use crate::run::{Repetition, Run, StepStatus};
+use crate::run::{Repetition, Ruling, Run, StepStatus};
 
 /// The unsettled calls of a run, except for those inside calls whose results the fork reuses.
 #[derive(Clone, Debug, Default)]
@@ -38,9 +38,8 @@ impl Run {
         };
         let mut found = Unsettled::default();
         for step in self.facts.calls.doubts.calls() {
-            let is_unknown = self.doubt(step).is_some()
-                || self.is_outcome_unknown(step)
-                || self.is_contradicted(step);
+            let is_unknown = self.effect_state(step).is_in_doubt()
+                && self.ruling_on_repeat(step, Repetition::Anew, false) == Ruling::Ask;
             // An attempt can have ended for the node, as by a timeout, while a worker still executes its body.
             let is_running = self.status_of(step) == Some(StepStatus::Running)
                 || (is_unknown || self.was_settled_without_effect(step))

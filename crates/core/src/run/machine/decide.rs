@@ -16,7 +16,9 @@ use crate::plan::Plan;
 use crate::run::Phase::{
     Cancelled, Cancelling, Completed, Empty, Failed, Failing, Pending, Running,
 };
-use crate::run::{Command, Execution, Order, Report, Retry, Run, Signal, doubts, rewinds};
+use crate::run::{
+    Command, Execution, Order, Repetition, Report, Retry, Run, Signal, doubts, rewinds,
+};
 
 impl Run {
     /// Decides a command. A refused one leaves the decision empty.
@@ -315,7 +317,7 @@ impl Run {
             .map(String::as_str);
         cx.decision
             .events
-            .extend(self.warn_of_repeats(false, &named.collect()));
+            .extend(self.warn_of_repeats(Repetition::Retry, &named.collect()));
         if self.plan.is_none() {
             ask_for_plan(cx, self.prompt());
         }

@@ -1,11 +1,9 @@
-//! Finds the at-most-once calls that a retry, a repeat of undos or a fork would make again, although they may have had
-//! their effect.
+//! Finds the calls that a retry, a repeat of undos or a fork would make again, and asks [`may_begin`] about each.
 //!
 //! Suppose that `charge` is at most once, and fails with a transient error. The error does not prove that no money was
-//! moved, so the call has a [possible effect](Run::may_have_had_effect). A retry of the run would charge again. Unlike
-//! an [unknown outcome](Run::is_outcome_unknown), this stops the retry only if the user asks for that check. Otherwise
-//! the call is made again, with a warning. An at-most-once undo is treated in that way too, even if its outcome is
-//! unknown.
+//! moved, so the call is in doubt, and a retry of the run would charge again. If `charge` has completed and its refund
+//! is in doubt instead, a retry would go on as paid. Either stops a retry that the user has *guarded*, and otherwise
+//! gives a warning.
 //!
 //! `round.rs` works out which steps run again: those that failed or were cancelled, and those that undos have made
 //! *stale*.
@@ -14,7 +12,8 @@ use std::collections::BTreeSet;
 
 use crate::event::{Fact, RecordedCall};
 use crate::ids::{RunId, StepIndex};
-use crate::run::Run;
+use crate::plan::Step;
+use crate::run::{Occasion, Ruling, Run, StepStatus, may_begin};
 use crate::warning::{Warning, WarningKind};
 
 /// A way to make the calls of a run again.
@@ -30,34 +29,54 @@ pub enum Repetition {
 }
 
 impl Run {
-    /// The step that undoes `step`, if it was tried without success and may still have had its effect.
-    fn uncertain_undo(&self, step: StepIndex) -> Option<StepIndex> {
-        let done = self.facts.undos.done.get(&step)?;
-        let undo = self.facts.graph.undo_of(step)?;
-        (done.is_tried && (self.is_outcome_unknown(undo) || self.may_have_had_effect(undo)))
-            .then_some(undo)
+    /// Whether a repetition may go on, given what has become of a call or an undo that it concerns.
+    pub(in crate::run) fn ruling_on_repeat(
+        &self,
+        step: StepIndex,
+        how: Repetition,
+        is_guarded: bool,
+    ) -> Ruling {
+        let occasion = match (how, self.facts.graph.undone_by(step)) {
+            (Repetition::Retry, None) => Occasion::Retry { is_guarded },
+            (Repetition::Anew, None) => Occasion::Fork { is_guarded },
+            (Repetition::Retry, Some(_)) => Occasion::RetryAfterUndo { is_guarded },
+            (Repetition::Undo, Some(_)) => Occasion::UndoAgain { is_guarded },
+            // A fork makes no undo of its source, and a repeat of undos makes nothing else.
+            (Repetition::Anew, Some(_)) | (Repetition::Undo, None) => return Ruling::Begin,
+        };
+        may_begin(occasion, self.as_earlier(step))
     }
 
-    /// The calls that may have had an effect, and that would be made again. It leaves out the unknown outcomes that
-    /// stop every retry.
+    /// Whether an at-most-once call stops even a repetition that is not guarded, unless a person names it.
+    pub(in crate::run) fn must_be_named(&self, step: StepIndex, how: Repetition) -> bool {
+        self.is_call_at_most_once(step) && self.ruling_on_repeat(step, how, false) == Ruling::Ask
+    }
+
+    /// The steps that have failed or were cancelled.
+    pub(in crate::run) fn steps_without_result(&self) -> impl Iterator<Item = StepIndex> {
+        let failed = self.steps_that_are(StepStatus::Failed);
+        (failed.chain(self.steps_that_are(StepStatus::Cancelled))).map(|(step, _)| step)
+    }
+
+    /// The calls and undos that may have had an effect, and that stop a guarded repetition. It leaves out the unknown
+    /// outcomes that stop every retry.
     pub fn repeated_effects(&self, how: Repetition) -> Vec<StepIndex> {
-        let undos = self
-            .facts
-            .undos
-            .done
-            .keys()
-            .filter_map(|step| self.uncertain_undo(*step));
-        match how {
-            Repetition::Undo => undos.collect(),
-            Repetition::Retry => self.retried_effects().into_iter().chain(undos).collect(),
-            Repetition::Anew => {
-                let calls = self.possible_effects().chain(self.unknown_calls());
-                calls
-                    // Leave out the calls that are themselves undos.
-                    .filter(|step| self.facts.graph.undone_by(*step).is_none())
-                    .collect()
-            }
-        }
+        let mut calls = match how {
+            Repetition::Undo => Vec::from_iter(self.tried_undos()),
+            Repetition::Retry => (self.retried_effects().into_iter())
+                .chain(self.tried_undos())
+                .collect(),
+            Repetition::Anew => (self.possible_effects().chain(self.unknown_calls())).collect(),
+        };
+        calls.retain(|step| self.ruling_on_repeat(*step, how, true) == Ruling::Ask);
+        calls
+    }
+
+    /// The undos that were tried without success, and that could have had an effect.
+    fn tried_undos(&self) -> impl Iterator<Item = StepIndex> {
+        let tried = (self.facts.undos.done.iter()).filter(|(_, done)| done.is_tried);
+        let undos = tried.filter_map(|(step, _)| self.facts.graph.undo_of(*step));
+        undos.filter(|undo| !self.definition(*undo).is_some_and(Step::is_pure))
     }
 
     /// The calls with a possible effect that a retry would make again, not counting undos.
@@ -121,31 +140,42 @@ impl Run {
         ))
     }
 
-    /// The warnings about the calls with a possible effect that a retry or a restart is about to repeat. The user
-    /// already knows about the calls in `named`, so these get none.
+    /// The warnings about the calls and undos in doubt that a retry or a restart passes. The user already knows about
+    /// those in `named`, so these get none.
     pub(in crate::run) fn warn_of_repeats(
         &self,
-        is_restart: bool,
+        how: Repetition,
         named: &BTreeSet<&str>,
     ) -> Vec<Fact> {
-        let calls = if is_restart {
-            self.repeated_effects(Repetition::Anew)
-        } else {
-            self.retried_effects()
+        let calls = self.repeated_effects(how).into_iter();
+        let unnamed = calls.filter(|step| !named.contains(self.name_of(*step).as_str()));
+        let warn = |step| match self.facts.graph.undone_by(step) {
+            Some(call) => self.warn_of_undo_in_doubt(step, call),
+            None => self.repeat_warning(step),
         };
-        let unnamed = calls
-            .into_iter()
-            .filter(|step| !named.contains(self.name_of(*step).as_str()));
-        let warnings = unnamed
-            .take(crate::limits::WARNINGS)
-            .filter_map(|step| self.repeat_warning(step));
+        let warnings = unnamed.take(crate::limits::WARNINGS).filter_map(warn);
         warnings.collect()
     }
 
     /// The warning to record before `next`, the event that begins an undo, if an earlier try of that undo may have had
     /// its effect.
     pub(super) fn warn_of_next_undo(&self, next: &Fact) -> Option<Fact> {
-        self.repeat_warning(self.uncertain_undo(next.step?.0)?)
+        let (call, _) = next.step?;
+        let is_tried = self.facts.undos.done.get(&call)?.is_tried;
+        let undo = self.facts.graph.undo_of(call).filter(|_| is_tried)?;
+        let ruling = self.ruling_on_repeat(undo, Repetition::Undo, false);
+        (ruling == Ruling::Warn).then(|| self.repeat_warning(undo))?
+    }
+
+    fn warn_of_undo_in_doubt(&self, undo: StepIndex, call: StepIndex) -> Option<Fact> {
+        let message = format!(
+            "the run was retried although its undo {} may have had its effect; check whether {} was taken back, \
+             since the run does not know",
+            self.name_of(undo),
+            self.name_of(call)
+        );
+        let warning = Warning::new(WarningKind::RepeatedEffect, &message);
+        self.warnings_in_any_phase(undo, &[warning], None)
     }
 
     fn repeat_warning(&self, step: StepIndex) -> Option<Fact> {

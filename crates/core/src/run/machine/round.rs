@@ -20,7 +20,7 @@ use crate::ids::{Address, PartIndex, Round, StepIndex};
 use crate::json::Json;
 use crate::payload::PayloadHash;
 use crate::plan::{Delivery, Step};
-use crate::run::{Run, StepState, StepStatus};
+use crate::run::{Doubted, EffectState, Repetition, Run, StepState, StepStatus};
 use crate::time::Timestamp;
 
 impl Run {
@@ -90,24 +90,22 @@ impl Run {
     /// The at-most-once calls that would start over, although they got no answer and may have had their effect. A
     /// retry has to name them.
     pub fn unknown_outcomes(&self) -> impl Iterator<Item = Address> {
-        self.calls_without_answer()
-            .filter(|(step, _)| self.delivery(*step) == Delivery::AtMostOnce)
-            .filter_map(|(step, _)| self.address(step))
+        let calls = self.starting_over().into_iter();
+        calls
+            .filter(|step| self.must_be_named(*step, Repetition::Retry))
+            .filter_map(|step| self.address(step))
     }
 
     /// The failed and cancelled steps whose last call may have had its effect.
     pub fn unanswered(&self) -> impl Iterator<Item = Address> {
-        self.calls_without_answer()
-            .filter_map(|(step, _)| self.address(step))
-    }
-
-    fn calls_without_answer(&self) -> impl Iterator<Item = (StepIndex, &Step)> {
-        let steps = self.starting_over().into_iter();
-        steps.filter_map(|step| {
-            let definition = self.definition(step).filter(|step| step.is_call())?;
-            let is_unanswered = self.step(step)?.is_unanswered || self.is_contradicted(step);
-            is_unanswered.then_some((step, definition))
-        })
+        let is_unanswered = |step: &StepIndex| {
+            matches!(
+                self.effect_state(*step),
+                EffectState::InDoubt(Doubted::Unanswered | Doubted::Contradicted)
+            )
+        };
+        let calls = self.starting_over().into_iter().filter(is_unanswered);
+        calls.filter_map(|step| self.address(step))
     }
 
     /// The stale steps, each with whether it was undone, and so must run again whatever its input is. An agent counts

@@ -11,7 +11,7 @@ use crate::event::{Event, Fact};
 use crate::ids::{Address, StepIndex};
 use crate::limits::Limits;
 use crate::plan::Step;
-use crate::run::{Rejected, Repetition, Retry, Run, StepState};
+use crate::run::{Rejected, Repetition, Retry, Ruling, Run, StepState};
 use crate::tool::ErrorKind;
 
 impl Run {
@@ -120,12 +120,16 @@ impl Run {
     fn check_named(&self, retry: &Retry, effects: Vec<StepIndex>) -> Result<(), Rejected> {
         let options = &retry.options;
         let is_named = |id: &str| options.repeat.contains(id) || options.assume.contains_key(id);
-        let guarded = effects.into_iter().filter(|_| retry.is_guarded);
-        let unnamed: Vec<Address> = self
+        let guarded = effects.into_iter().filter(|step| {
+            self.ruling_on_repeat(*step, Repetition::Retry, retry.is_guarded) == Ruling::Ask
+        });
+        let mut unnamed: Vec<Address> = self
             .unknown_outcomes()
             .chain(guarded.filter_map(|step| self.address(step)))
             .filter(|step| !is_named(step.as_str()))
             .collect();
+        let mut seen = BTreeSet::new();
+        unnamed.retain(|step| seen.insert(step.to_string()));
         match unnamed.is_empty() {
             true => Ok(()),
             false => Err(Rejected::OutcomeUnknown(unnamed)),

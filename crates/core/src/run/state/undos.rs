@@ -19,6 +19,7 @@ use super::storage::Unused;
 use crate::event::FailureReason;
 use crate::ids::{Round, Seq, StepIndex};
 use crate::json::Json;
+use crate::plan::Step;
 use crate::run::Run;
 use crate::time::Timestamp;
 
@@ -211,7 +212,10 @@ impl Run {
             undoing.stack.len() + usize::from(undoing.is_busy)
         });
         let (owed, lost) = match self.only_cleans_up() {
-            true => (undos.owed_clean_ups().count(), 0),
+            true => (
+                undos.owed_clean_ups().count(),
+                self.undos_left_in_doubt().count(),
+            ),
             false => (undos.done.len(), undos.lost),
         };
         let overtaken = self.overtaken_steps();
@@ -221,6 +225,20 @@ impl Run {
             failed: count(owed.saturating_sub(pending) + lost + overtaken.len()),
             pending: count(pending),
         }
+    }
+
+    /// In a run that a retry has completed: the undos of its earlier rounds that are still in doubt. The run has gone on
+    /// as though they had taken nothing back, and does not repeat them.
+    #[doc(hidden)]
+    pub fn undos_left_in_doubt(&self) -> impl Iterator<Item = StepIndex> {
+        let may_have_any = self.only_cleans_up() && self.round.0 > 1;
+        let steps = may_have_any.then(|| self.steps_without_result());
+        steps.into_iter().flatten().filter(|undo| {
+            let call = self.facts.graph.undone_by(*undo);
+            call.is_some_and(|call| !self.has_clean_up(call))
+                && self.effect_state(*undo).is_in_doubt()
+                && !self.definition(*undo).is_some_and(Step::is_pure)
+        })
     }
 
     /// Whether the run has done its work and runs its clean-ups, after which it completes.

@@ -33,6 +33,7 @@ mod stricter;
 mod threads;
 mod traces;
 mod undos;
+mod undos_in_doubt;
 mod validated;
 mod views;
 mod warnings;

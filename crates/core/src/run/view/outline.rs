@@ -27,6 +27,8 @@ struct OutlineView<'a> {
     late_results: &'a [LateResult],
     #[serde(skip_serializing_if = "Vec::is_empty")]
     possible_effects: Vec<Address>,
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    undos_in_doubt: Vec<Address>,
 }
 
 #[derive(Serialize)]
@@ -100,6 +102,7 @@ pub fn outline_view<'a>(run: &'a Run, node: &'a str) -> impl Serialize + 'a {
         execution_log: steps.filter_map(|step| line(run, step, &own)).collect(),
         late_results: run.late_results(),
         possible_effects: addresses(run, run.possible_effects()),
+        undos_in_doubt: addresses(run, run.undos_left_in_doubt()),
         unmatched_calls: run.unmatched_calls().collect(),
         unrecorded_tools: run.unrecorded_tools().map(|name| &**name).collect(),
     }

@@ -149,6 +149,9 @@ struct PossibleEffects {
     /// The at-most-once calls that have failed with an error which does not rule out their effect.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     possible_effects: Vec<String>,
+    /// In a run that a retry has completed: the earlier undos that may have taken a step back. They count as failed.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    undos_in_doubt: Vec<String>,
 }
 
 /// The part of a run whose store was rewound.
