@@ -9,6 +9,7 @@ mod digests;
 mod erasing;
 mod evaluations;
 mod follow_links;
+mod fork_guard;
 mod forking;
 mod hooks;
 mod journals;

@@ -44,16 +44,13 @@ pub enum SubmitError {
     /// The source of a fork does not exist.
     #[error("run not found: {0}")]
     NoSource(RunId),
-    /// The fork may repeat calls whose outcome is unknown, and its [`ForkGuard`] does not name all of them.
-    #[error(
-        "the fork may repeat calls whose outcome is unknown: {}. Check whether they had their effect; if not, add \
-         each to \"repeat\"",
-        unnamed.join(", ")
-    )]
+    /// The fork may repeat calls whose outcome is unknown or that have completed, and its [`ForkGuard`] does not name
+    /// all of them.
+    #[error("{}", describe_unnamed(.all, .unnamed))]
     UnknownOutcomes {
-        /// All such calls, by their addresses in the source.
+        /// All such calls whose outcome is unknown, by their addresses in the source.
         all: Vec<String>,
-        /// The calls with an unknown outcome that the fork's guard does not name.
+        /// The calls that the fork's guard does not name. Those that are not in `all` have completed.
         unnamed: Vec<String>,
     },
     /// Its concurrency key or its schedule has no room for the run.
@@ -140,4 +137,27 @@ pub(crate) fn read_to_submit(error: ReadError) -> SubmitError {
         ReadError::NotOwner(shard) => SubmitError::NotOwner(shard),
         ReadError::Damaged(detail) => SubmitError::Store(crane_store::Error::Fatal(detail.into())),
     }
+}
+
+/// The message of [`SubmitError::UnknownOutcomes`].
+fn describe_unnamed(unknown: &[String], unnamed: &[String]) -> String {
+    let unknown = std::collections::BTreeSet::from_iter(unknown.iter().map(String::as_str));
+    let (in_doubt, completed): (Vec<_>, Vec<_>) =
+        (unnamed.iter().map(String::as_str)).partition(|step| unknown.contains(step));
+    let mut sentences = Vec::new();
+    if !in_doubt.is_empty() {
+        sentences.push(format!(
+            "the fork may repeat calls whose outcome is unknown: {}. Check whether they had their effect; if not, add \
+             each to \"repeat\"",
+            in_doubt.join(", ")
+        ));
+    }
+    if !completed.is_empty() {
+        sentences.push(format!(
+            "the fork may repeat at-most-once calls that have completed: {}. To have their effect once more, add each \
+             to \"repeat\"",
+            completed.join(", ")
+        ));
+    }
+    sentences.join("; and ")
 }

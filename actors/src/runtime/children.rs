@@ -81,7 +81,8 @@ impl Runtime {
     }
 }
 
-fn request(order: &ChildOrder, new: &NewChild) -> Request {
+/// The request that creates a child run.
+pub(super) fn request(order: &ChildOrder, new: &NewChild) -> Request {
     let sources = new.sources();
     let (plan, derived) = match new.replay() {
         Some((options, plan)) => (plan, Some(Derived::ReplayedChild { sources, options })),

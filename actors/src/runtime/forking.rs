@@ -3,22 +3,19 @@
 //! results never travel in a request.
 
 use std::collections::BTreeSet;
-use std::sync::Arc;
 
 use crane_core::event::Labels;
-use crane_core::run::{ChildSource, Forgotten, Inheritance, Preview, Submission, Unsettled};
-use crane_core::tool::ToolCatalog;
-use crane_core::{Json, Run, RunId, StepIndex, limits};
+use crane_core::run::{ChildSource, Forgotten, Inheritance, Submission};
+use crane_core::{Json, RunId, StepIndex, limits};
 use serde_json::{Map, Value};
 
 use super::Runtime;
+use super::fork_guard::may_matter;
 use crate::jobs::bulk;
-use crate::mail::submit::{Derived, ForkGuard, Request, SubmitError, read_to_submit};
-use crate::support::background::blocking;
+use crate::mail::submit::{Derived, Request, SubmitError, read_to_submit};
 use crate::support::error::finding;
 use crate::triggers::source::{Source, invalid_from};
 use crate::triggers::submit::{self, Checker};
-use crate::workers::bodies::ReportedBodies;
 
 impl Runtime {
     /// Checks a request and builds its submission, whether it is an ordinary request or a [`Derived`] one.
@@ -52,12 +49,7 @@ impl Runtime {
                 evaluation,
             }) => Box::pin(self.derive_rehearsed(request, (*source, step), *evaluation)).await,
             Some(Derived::Erase(subject)) => Ok(crate::jobs::erasure::submission(subject)),
-            Some(Derived::Child { sources }) => {
-                let mut submission = submit::check(&self.services, request, hash)?;
-                let _permit = self.forks.acquire().await;
-                submission.inheritance = self.inherit(sources, &submission).await?.map(Box::new);
-                Ok(submission)
-            }
+            Some(Derived::Child { sources }) => self.derive_child(request, sources, hash).await,
             Some(Derived::Delivery { subscription, plan }) => {
                 self.derive_delivery(request, subscription, plan.as_deref())
                     .await
@@ -78,6 +70,19 @@ impl Runtime {
         }
     }
 
+    /// The submission of a fork's child run, which is itself a fork of `sources`.
+    pub(super) async fn derive_child(
+        &self,
+        request: &Request,
+        sources: &[ChildSource],
+        hash: Option<u128>,
+    ) -> Result<Submission, SubmitError> {
+        let mut submission = submit::check(&self.services, request, hash)?;
+        let _permit = self.forks.acquire().await;
+        submission.inheritance = self.inherit(sources, &submission).await?.map(Box::new);
+        Ok(submission)
+    }
+
     async fn derive_fork(
         &self,
         request: &Request,
@@ -91,96 +96,13 @@ impl Runtime {
         source.run = Box::pin(self.with_check(source.run)).await;
         self.watch_own_bodies(&mut source.run);
         let fork = source.fork(request, plan, from, hash).await?;
-        let unsettled = unsettled_of(&fork);
-        let may_repeat = source.run.unknown_calls().next().is_some()
-            || !unsettled.calls.is_empty()
-            || !unsettled.children.is_empty();
+        let guard = request.fork_guard.as_deref();
+        let guard = guard.filter(|guard| may_matter(guard, &source.run, &fork));
         drop((source, permit));
-        if let Some(guard) = &request.fork_guard {
-            // The guard needs a preview of the calls that the fork would repeat. That costs as much as starting the
-            // fork, so it is skipped if the source has no call or child whose outcome is in question.
-            let (preview, running) = match may_repeat {
-                true => self.preview_with_unsettled(fork.clone()).await?,
-                false => (Preview::default(), None),
-            };
-            if let Some(step) = running {
-                let message = format!(
-                    "a worker may still be running a call at step {step}, which the fork would make again; wait for its end, or cancel the source and stop that worker"
-                );
-                return Err(SubmitError::Invalid(vec![finding("source", message)]));
-            }
-            require_named(guard, preview.unknown_outcomes)?;
+        if let Some(guard) = guard {
+            Box::pin(self.apply_guard(guard, request, fork.clone())).await?;
         }
         Ok(fork)
-    }
-
-    /// Lets the run see which calls' code (their *bodies*) is still running in workers after their attempts ended.
-    /// Workers report that only to the run's owner.
-    fn watch_own_bodies(&self, run: &mut Run) {
-        if self.holds(run.id.shard()) {
-            run.watch_bodies(|| ReportedBodies::of(&self.services));
-        }
-    }
-
-    /// The preview of a fork with the [`Unsettled`] calls among its unknown outcomes, and the first that may still be
-    /// running. A call in a child run has the address of the source's step.
-    async fn preview_with_unsettled(
-        &self,
-        fork: Submission,
-    ) -> Result<(Preview, Option<String>), SubmitError> {
-        let Unsettled {
-            mut calls,
-            mut children,
-            ..
-        } = unsettled_of(&fork);
-        let mut preview = self.preview_of(fork).await?;
-        let (may_call, kept) = (
-            preview.may_call(),
-            BTreeSet::from_iter(preview.kept.clone()),
-        );
-        calls.retain(|(step, _)| may_call(step.as_str()) && !kept.contains(step));
-        children.retain(|(step, _)| may_call(step.as_str()) && !kept.contains(step));
-        while let Some((via, id)) = children.pop() {
-            if let Some(mut child) = Box::pin(self.load(id)).await.map_err(read_to_submit)? {
-                self.watch_own_bodies(&mut child);
-                let found = child.unsettled_in_fork();
-                calls.extend(
-                    found
-                        .calls
-                        .iter()
-                        .map(|(_, is_running)| (via.clone(), *is_running)),
-                );
-                children.extend(found.children.iter().map(|(_, id)| (via.clone(), *id)));
-            }
-            // Reading a run from memory never yields, so let other tasks run.
-            tokio::task::yield_now().await;
-        }
-        let running = calls
-            .iter()
-            .find(|(_, is_running)| *is_running)
-            .map(|(step, _)| step.clone());
-        let mut listed = BTreeSet::from_iter(preview.unknown_outcomes.clone());
-        let steps = calls.into_iter().map(|(step, _)| step);
-        preview
-            .unknown_outcomes
-            .extend(steps.filter(|step| listed.insert(step.clone())));
-        Ok((preview, running))
-    }
-
-    /// Checks the guard of a fork as [`Runtime::submit`] would, on any node. No run is created.
-    ///
-    /// # Errors
-    /// The guard refuses the fork, the request is invalid, or its source cannot be read.
-    pub async fn check_fork_guard(&self, request: &Request) -> Result<(), SubmitError> {
-        let checked = async {
-            let id = self.id_of(request);
-            // A repeated request finds its fork, whatever has become of the source.
-            if self.summary(id).await.map_err(read_to_submit)?.is_none() {
-                Box::pin(self.check_request(request, None)).await?;
-            }
-            Ok(())
-        };
-        checked.await.map_err(|error| self.refuse(error))
     }
 
     /// What the child run of a fork takes over. Its sources are in memory one at a time.
@@ -207,68 +129,6 @@ impl Runtime {
             );
         }
         Ok(all.into_iter().reduce(Inheritance::join))
-    }
-
-    /// What the fork that this request asks for would keep and call. No run is created.
-    ///
-    /// # Errors
-    /// When the request is invalid, or its source cannot be read.
-    pub async fn preview(&self, request: &Request) -> Result<Preview, SubmitError> {
-        let unguarded = Request {
-            fork_guard: None,
-            ..request.clone()
-        };
-        let submission = Box::pin(self.check_request(&unguarded, None)).await?;
-        Ok(Box::pin(self.preview_with_unsettled(submission)).await?.0)
-    }
-
-    async fn preview_of(&self, mut submission: Submission) -> Result<Preview, SubmitError> {
-        submission.accepted.claims.clear();
-        let (id, services, permit) = (
-            self.random_id(),
-            self.services.clone(),
-            self.forks.clone().acquire_owned().await,
-        );
-        // A preview simulates all turns of a run without yielding, so it runs on a blocking thread.
-        let preview = blocking(move || {
-            let _permit = permit;
-            let catalog: Arc<dyn ToolCatalog + Send + Sync> = services.tools.current();
-            Preview::of(
-                id,
-                submission,
-                &catalog,
-                services.clock.now(),
-                &services.limits,
-            )
-        });
-        preview.await.ok_or(SubmitError::Stopping)
-    }
-}
-
-fn unsettled_of(fork: &Submission) -> Unsettled {
-    let source = fork.inheritance.as_ref();
-    source.map_or_else(Unsettled::default, |source| source.unsettled().clone())
-}
-
-/// Refuses a fork unless its guard names exactly the calls with an `unknown` outcome that it may make again.
-fn require_named(guard: &ForkGuard, unknown: Vec<String>) -> Result<(), SubmitError> {
-    let named = BTreeSet::from_iter(&guard.repeat);
-    let unnamed = Vec::from_iter(unknown.iter().filter(|step| !named.contains(step)).cloned());
-    if !unnamed.is_empty() {
-        let all = unknown;
-        return Err(SubmitError::UnknownOutcomes { all, unnamed });
-    }
-    let unknown = BTreeSet::from_iter(&unknown);
-    let names = guard.repeat.iter().enumerate();
-    let findings = Vec::from_iter(names.filter(|(_, step)| !unknown.contains(step)).map(|(index, step)| {
-        let message = format!(
-            "the fork repeats no call with an unknown outcome at \"{step:.200}\"; to run a step again that it would keep, name it in \"from\""
-        );
-        finding(&format!("repeat[{index}]"), message)
-    }));
-    match findings.is_empty() {
-        true => Ok(()),
-        false => Err(SubmitError::Invalid(findings)),
     }
 }
 

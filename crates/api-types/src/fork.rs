@@ -26,10 +26,11 @@ pub struct ForkRequest {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schema(value_type = Option<crate::names::PriorityName>)]
     pub priority: Option<crane_core::tenant::Priority>,
-    /// Refuse the fork if it may repeat a call whose outcome is unknown in the source and which `repeat` does not name.
+    /// Refuse the fork if it may repeat a call that `repeat` does not name, and whose outcome is unknown in the source,
+    /// or which is at most once and has completed there.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub refuse_unknown_outcomes: bool,
-    /// The calls with an unknown outcome that the fork may make again, by their addresses in the source. Naming any
+    /// The calls of these two kinds that the fork may make again, by their addresses in the source. Naming any
     /// implies `refuse_unknown_outcomes`.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub repeat: Vec<String>,

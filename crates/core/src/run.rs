@@ -67,8 +67,12 @@ pub(crate) use doubts::{Execution, LookUpNumber};
 #[doc(hidden)]
 pub use doubts::{Precondition, Uncertainty, look_up_pause};
 #[doc(hidden)]
-pub use effects::{Awaiting, Doubted, Earlier, EffectState, Occasion, Ruling, Safeguard, may_begin};
+pub use effects::{
+    Awaiting, Doubted, Earlier, EffectState, Occasion, Ruling, Safeguard, may_begin,
+};
 pub use fork::{ChildRecord, Forgotten, Inheritance, Preview, Unsettled};
+#[doc(hidden)]
+pub use fork::{CompletedCall, Reuse, Trail};
 pub use machine::check::FoldError;
 pub(crate) use machine::messages::child::{CallerWait, EndDetail, Order, Report, ReportedEnd};
 pub use machine::messages::child::{

@@ -1,19 +1,20 @@
 //! `crane runs fork`: forks a run (the *source*) and follows the fork, or prints what it would do. The request's
-//! *guard* makes the node refuse to repeat a call with an unknown outcome, unless `--repeat` names it.
+//! *guard* makes the node refuse to repeat an at-most-once call that has completed or whose outcome is unknown, unless
+//! `--repeat` names it.
 
 use std::cell::Cell;
 use std::collections::BTreeSet;
 use std::path::PathBuf;
 
 use clap::Args;
-use crane_api_types::{ErrorType, ForkPreview, ForkRequest, OneOrMany, Run};
+use crane_api_types::{CompletedCall, ErrorType, ForkPreview, ForkRequest, OneOrMany, Run};
 use crane_client::{Client, Error};
 use crane_core::RunId;
 use serde_json::Value;
 
 use super::fork_key::default_key;
 use super::reference::Reference;
-use super::repeats::{Guard, read_preview};
+use super::repeats::{Guard, read, read_preview};
 use crate::cli::failure::Failure;
 use crate::cli::format::Shape;
 use crate::cli::launch::{Launch, Started};
@@ -48,7 +49,8 @@ pub(crate) struct Arguments {
     #[arg(long, value_name = "STEP")]
     from: Vec<String>,
 
-    /// Allow the fork to make this call again, although its outcome in the source is unknown; may be repeated
+    /// Allow the fork to make this at-most-once call again, although it has completed in the source or its outcome
+    /// is unknown; may be repeated
     #[arg(long, value_name = "STEP")]
     repeat: Vec<String>,
 
@@ -148,7 +150,11 @@ impl Forking {
         let (json, preview, warning) = preview.await?;
         match self.arguments.output {
             Shape::Json => output::print_json(&json)?,
-            Shape::Text => print_preview(&preview, warning, &self.arguments)?,
+            Shape::Text => {
+                let completed: Option<Vec<CompletedCall>> = read(&json["completed_calls"])?;
+                let completed = completed.unwrap_or_default();
+                print_preview(&preview, &completed, warning, &self.arguments)?;
+            }
         }
         Ok(0)
     }
@@ -257,8 +263,17 @@ impl Forking {
     fn refused(&self, error: Error) -> Failure {
         let Arguments { repeat, key, .. } = &self.arguments;
         let unknown: Vec<String> = error.detail("unknown_outcomes").unwrap_or_default();
-        if let Some(warning) = repeat_warning(&unknown, repeat) {
-            return Failure::failed(warning);
+        let unnamed: Vec<String> = error.detail("steps").unwrap_or_default();
+        let in_doubt = BTreeSet::from_iter(&unknown);
+        let completed = unnamed.iter().filter(|step| !in_doubt.contains(step));
+        let completed = completed_warning(&Vec::from_iter(completed.map(String::as_str)));
+        let warnings = Vec::from_iter(
+            repeat_warning(&unknown, repeat)
+                .into_iter()
+                .chain(completed),
+        );
+        if !warnings.is_empty() {
+            return Failure::failed(warnings.join("\n"));
         }
         if let Error::Refused(refusal) = &error {
             let is_refused = |at| {
@@ -290,8 +305,8 @@ impl Forking {
 
 fn nothing_to_repeat(step: &str) -> Failure {
     Failure::usage(format!(
-        "invalid --repeat {step}: the fork repeats no call with an unknown outcome there; to run a step again that \
-         it would keep, use --from STEP"
+        "invalid --repeat {step}: the fork repeats no call with an unknown outcome there, nor a completed one that is at \
+         most once; to run a step again that it would keep, use --from STEP"
     ))
 }
 
@@ -308,8 +323,39 @@ fn repeat_warning(unknown: &[String], named: &[String]) -> Option<String> {
     })
 }
 
+/// What to add or to change, if the fork may repeat any of these completed calls unasked.
+fn completed_warning(steps: &[&str]) -> Option<String> {
+    (!steps.is_empty()).then(|| {
+        format!(
+            "the fork may repeat at-most-once calls that have completed: {}\n\
+             To have their effect once more, add --repeat {}\n\
+             To keep them, begin behind them with --from, and leave their inputs as they are.",
+            steps.join(", "),
+            steps.join(" --repeat ")
+        )
+    })
+}
+
+/// The lines of a preview about the completed at-most-once calls that the fork may make again.
+fn completed_lines(calls: &[CompletedCall], repeat: &[String]) -> Vec<String> {
+    let (mut lines, mut unnamed, mut seen) = (Vec::new(), Vec::new(), BTreeSet::new());
+    let repeat = BTreeSet::from_iter(repeat.iter().map(String::as_str));
+    for call in calls {
+        let (step, run, via) = (&call.step, call.run_id, call.via.as_str());
+        lines.push(format!(
+            "it may repeat the completed call {step} of run {run}"
+        ));
+        if !call.named && !repeat.contains(via) && seen.insert(via) {
+            unnamed.push(via);
+        }
+    }
+    lines.extend(completed_warning(&unnamed).map(|warning| format!("warning: {warning}")));
+    lines
+}
+
 fn print_preview(
     preview: &ForkPreview,
+    completed: &[CompletedCall],
     effects: Option<String>,
     arguments: &Arguments,
 ) -> std::io::Result<()> {
@@ -337,6 +383,7 @@ fn print_preview(
     lines.extend(error.map(|error| format!("it would fail: {error}")));
     let warning = repeat_warning(&preview.unknown_outcomes, &arguments.repeat);
     lines.extend(warning.map(|warning| format!("warning: {warning}")));
+    lines.extend(completed_lines(completed, &arguments.repeat));
     lines.extend(effects);
     output::print(&lines.join("\n"))
 }

@@ -85,7 +85,7 @@ pub(super) async fn read_preview<T: DeserializeOwned>(
     Ok((read(preview)?, Some(warning)))
 }
 
-fn read<T: DeserializeOwned>(value: &Value) -> std::io::Result<T> {
+pub(super) fn read<T: DeserializeOwned>(value: &Value) -> std::io::Result<T> {
     Ok(serde_json::from_str(&value.to_string())?)
 }
 

@@ -164,7 +164,7 @@ pub enum Derived {
     },
 }
 
-/// Which calls with an unknown outcome a fork may make again. Sent to other nodes as it stands here.
+/// Which at-most-once calls a fork may make again. Sent to other nodes as it stands here.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ForkGuard {
     /// Their addresses in the source. It must name all that the fork may repeat, and no other step.

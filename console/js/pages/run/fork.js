@@ -27,7 +27,11 @@ async function open(id, url, from) {
   const edited = ({ input, read }) => (input.value === input.defaultValue ? undefined : read());
   const edits = () => ({ from, input: changes(edited(fields.input), data.input), plan: edited(fields.plan) });
   const verdict = h(".stack.tight", { role: "status" });
-  const doubtful = (outcome) => [...placesIn(id, outcome.unknown_outcomes), ...(outcome.possible_effects ?? [])];
+  const doubtful = (outcome) => [
+    ...placesIn(id, outcome.unknown_outcomes),
+    ...(outcome.possible_effects ?? []),
+    ...(outcome.completed_calls ?? []),
+  ];
   // A confirmation holds only for the calls that it was given for.
   let [allowed, timer] = ["", undefined];
   const show = (outcome, calls) => {
@@ -66,14 +70,15 @@ async function open(id, url, from) {
     verdict,
   );
   dialog(from ? `Fork from ${from}` : "Fork this run", content, "Start fork", async () => {
-    // The source or the edits may have changed since the last preview, and the node guards only unknown outcomes.
+    // The source or the edits may have changed since the last preview, and the node does not guard failed calls.
     const request = edits();
     const outcome = await post(`${url}/fork?preview`, request);
     if (doubtful(outcome).length > 0 && allowed !== json(doubtful(outcome))) {
       await preview();
       throw new Error("No fork was started. Check the calls that may have had their effect, and confirm that above.");
     }
-    const fork = await post(`${url}/fork`, { ...request, ...GUARD, repeat: outcome.unknown_outcomes });
+    const repeat = [...(outcome.unknown_outcomes ?? []), ...(outcome.completed_calls ?? []).map(({ via }) => via)];
+    const fork = await post(`${url}/fork`, { ...request, ...GUARD, repeat: [...new Set(repeat)] });
     location.hash = runLink(fork.run_id);
   });
   await preview();
@@ -85,7 +90,8 @@ function changes(input, before) {
   return Object.fromEntries(Object.entries(input).filter(([name, value]) => json(value) !== json(before[name])));
 }
 
-function describe({ kept, called, uncertain, error, unknown_outcomes: unknown, possible_effects: effects }) {
+function describe(outcome) {
+  const { kept, called, uncertain, error, unknown_outcomes: unknown, possible_effects: effects } = outcome;
   return [
     h("p", {}, `Keeps ${count(kept.length, "step")} and runs ${number(called.length)}.`),
     called.length > 0 && note(cut(called.join(", "), 400)),
@@ -98,6 +104,7 @@ function describe({ kept, called, uncertain, error, unknown_outcomes: unknown, p
         "Check first that they had no effect.",
       ),
     effects?.length > 0 && h("p.error", {}, "The fork may repeat calls that have failed, perhaps after their effect."),
+    outcome.completed_calls && h("p.error", {}, "The fork may repeat at-most-once calls that have completed."),
     error && h("p.error", {}, `It would fail: ${cut(error, 400)}`),
   ];
 }

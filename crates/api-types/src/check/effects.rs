@@ -73,6 +73,24 @@ pub struct PossibleEffect {
     pub via: Address,
 }
 
+/// A completed at-most-once call that a fork may make again.
+#[doc(hidden)]
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize, ToSchema)]
+#[non_exhaustive]
+pub struct CompletedCall {
+    /// The run that has made the call: the source, a child run, or a run from which these have kept it.
+    #[schema(value_type = String, format = "uuid")]
+    pub run_id: RunId,
+    /// The address of the call in that run.
+    #[schema(value_type = String)]
+    pub step: Address,
+    /// The step of the source that `repeat` names for it.
+    #[schema(value_type = String)]
+    pub via: Address,
+    /// Whether `from` names the call itself, so that `repeat` need not.
+    pub named: bool,
+}
+
 /// How failed undos are repeated.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, ToSchema)]
 #[non_exhaustive]

@@ -17,6 +17,7 @@
 //! and both use the same [`key`].
 
 mod children;
+mod completed;
 mod from;
 mod items;
 mod keep;
@@ -25,6 +26,7 @@ mod left;
 mod preview;
 mod records;
 mod replay;
+mod reuse;
 mod source;
 mod unsettled;
 
@@ -42,12 +44,15 @@ use crate::run::graph::Part;
 use crate::run::machine::context::Context;
 use crate::run::state::workflows::Changes;
 use crate::time::Timestamp;
+pub use completed::{CompletedCall, Trail};
 pub use from::Forgotten;
 use items::ItemPool;
 use left::{Left, note_left};
 pub use preview::Preview;
 use records::{Inherited, note_records};
 pub use replay::ChildRecord;
+use reuse::Offer;
+pub use reuse::Reuse;
 pub use unsettled::Unsettled;
 
 /// What a new fork copies from its source. The values are inline, never references to payloads.
@@ -62,6 +67,8 @@ pub struct Inheritance {
     unknown_outcomes: Vec<String>,
     /// The source's calls with `reconcile` that are still running, or whose outcome nobody knows.
     unsettled: Unsettled,
+    /// The copied steps by their addresses in the sources. Only a [`Preview`] uses them.
+    offers: Vec<Offer>,
     /// The source's calls of inner workflows whose results are not reused as a whole.
     left: Vec<Left>,
     /// For a replay: its settings, and the reason why the source cannot be replayed, if there is one.
@@ -100,6 +107,7 @@ impl Inheritance {
     pub fn join(mut self, other: Self) -> Self {
         self.steps.extend(other.steps);
         self.records.extend(other.records);
+        self.offers.extend(other.offers);
         self.left.extend(other.left);
         if let Some(((terms, obstacle), (more, other))) = self.replay.as_mut().zip(other.replay) {
             terms.cut_short.extend(more.cut_short);

@@ -104,11 +104,12 @@ export interface ForkOptions extends Pick<Submission, 'input' | 'labels' | 'onBe
   /** Steps that run again, with all behind them. */
   from?: string | string[]
   /**
-   * Throws `ApiError` (409) if the fork may make a call again whose outcome is unknown and which `repeat` does not
-   * name. Its `details.unknown_outcomes` lists all such calls.
+   * Throws `ApiError` (409) if the fork may make an at-most-once call again that has completed or whose outcome is
+   * unknown, and that `repeat` does not name. Its `details.steps` lists these, and `details.unknown_outcomes` all whose
+   * outcome is unknown. `from` can name a completed call.
    */
   refuseUnknownOutcomes?: boolean
-  /** The calls with an unknown outcome that the fork may make again. Naming any implies `refuseUnknownOutcomes`. */
+  /** The at-most-once calls that the fork may make again. Naming any implies `refuseUnknownOutcomes`. */
   repeat?: string[]
 }
 

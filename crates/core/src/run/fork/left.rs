@@ -67,7 +67,7 @@ impl Inheritance {
 }
 
 impl Run {
-    /// In the source: the calls of inner workflows and child runs that the fork's functions make again.
+    /// In the source: the calls of inner workflows, plans, agents and child runs that the fork's functions make again.
     pub(super) fn left_calls(&self, selection: &Selection) -> Vec<Left> {
         let is_forgotten = |step: StepIndex| {
             (self.outward_steps(step)).any(|it| selection.forgotten.contains(&it))
@@ -84,7 +84,9 @@ impl Run {
         for (workflow, record) in &self.facts.workflows.all {
             for (step, state) in &record.calls {
                 if let Some(call) = self.recorded_call(*step)
-                    && (call.kind == CallKind::Workflow || self.child(*step).is_some())
+                    && (matches!(call.kind, CallKind::Workflow | CallKind::Plan)
+                        || self.is_dynamic(*step)
+                        || self.child(*step).is_some())
                     && !state.is_lifted()
                     && !self.outward_steps(*step).any(is_reused_whole)
                     && let Some(key) = self.left_key(*workflow)

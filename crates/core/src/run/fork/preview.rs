@@ -2,8 +2,10 @@
 //! drives the real run machine on a run that is never stored and whose calls never end.
 
 use std::collections::BTreeSet;
+use std::mem::take;
 use std::sync::Arc;
 
+use super::Reuse;
 use crate::ids::{RunId, StepIndex};
 use crate::limits::Limits;
 use crate::run::machine::context::Context;
@@ -37,6 +39,18 @@ impl Preview {
         now: Timestamp,
         limits: &Limits,
     ) -> Self {
+        Self::with_reuse(id, submission, catalog, now, limits).0
+    }
+
+    /// As [`Preview::of`], with the results that the fork reuses.
+    #[doc(hidden)]
+    pub fn with_reuse(
+        id: RunId,
+        mut submission: Submission,
+        catalog: &Arc<dyn ToolCatalog + Send + Sync>,
+        now: Timestamp,
+        limits: &Limits,
+    ) -> (Self, Reuse) {
         // No call ever ends here, so a call that had to wait for a free slot would never be decided.
         let limits = Limits {
             parallel_steps: usize::MAX,
@@ -45,8 +59,10 @@ impl Preview {
             run_bytes: limits.run_bytes.saturating_add(limits.run_payload_bytes),
             ..limits.clone()
         };
-        let source = submission.inheritance.as_ref();
-        let unknown = source.map_or_else(Vec::new, |source| source.unknown_outcomes.clone());
+        let source = submission.inheritance.as_mut();
+        let (unknown, offers) = source.map_or_else(Default::default, |source| {
+            (take(&mut source.unknown_outcomes), take(&mut source.offers))
+        });
         let mut run = Run::empty(id);
         run.take_turn(
             [(None, Command::Submit(Box::new(submission)))],
@@ -59,7 +75,7 @@ impl Preview {
             .for_each(|memory| memory.is_preview = true);
         // Take turns until nothing more can be decided. Calls are started in the run's state, but no effect is
         // performed.
-        let mut command = Command::Start;
+        let (mut command, mut children) = (Command::Start, Vec::new());
         loop {
             run.use_catalog(catalog.clone());
             let (turn, _) = run.take_turn([(None, command)], now, &limits);
@@ -68,13 +84,21 @@ impl Preview {
                 Effect::Recall(agent, _) => Some(Command::Recalled(*agent, Ok(Arc::default()))),
                 _ => None,
             });
+            children.extend(turn.effects.iter().filter_map(|effect| match effect {
+                Effect::OrderChild(_, order) => Some((**order).clone()),
+                _ => None,
+            }));
             // `TimerFired` only serves to take another turn: the last one was full, or more steps have been kept.
             command = match recalled {
                 Some(recalled) => recalled,
                 None if turn.is_full() || run.keep_ahead(now, &limits) => Command::TimerFired,
-                None => return run.preview().with_unknown(unknown),
+                None => break,
             };
         }
+        (
+            run.preview().with_unknown(unknown),
+            run.reuse(offers, children),
+        )
     }
 
     /// Returns a test of whether the fork may repeat the source's call at an address, which is so if the outermost step

@@ -101,7 +101,7 @@ impl Run {
         } = selection;
         let (mut steps, mut missing, mut copied_whole) = (Vec::new(), Vec::new(), BTreeSet::new());
         // A call of which only the child run is remembered is made again, so it stays out of its record.
-        let (mut workflows, mut recorded) = (Vec::new(), BTreeSet::new());
+        let (mut workflows, mut recorded, mut offers) = (Vec::new(), BTreeSet::new(), Vec::new());
         // A step has a higher index than those around it, so it is known by then whether one of them was copied as a
         // whole.
         for step in (0..self.steps.len()).map(StepIndex::from_position) {
@@ -117,15 +117,16 @@ impl Run {
                 // This is a function's call. It is copied below, with the record of its workflow.
                 copied_whole.insert(step);
                 recorded.insert(step);
+                offers.extend(self.offer(step, None));
             } else if self.executor(step).keeps_a_record() {
                 workflows.push(step);
             } else if self.is_keepable(step) && !(changed.contains(&step) && inside.is_empty()) {
                 let remembered = self.remembered(step, inside, is_repeated);
                 let remembered = remembered.inspect(|_| _ = copied_whole.insert(step));
-                steps.extend(remembered.map(|step| Done {
-                    step,
-                    changes: None,
-                }));
+                let whole = remembered.as_ref().filter(|_| inside.is_empty());
+                offers.extend(whole.and_then(|copy| self.offer(step, copy.key)));
+                let changes = None;
+                steps.extend(remembered.map(|step| Done { step, changes }));
                 missing.extend(self.take_missing());
             }
         }
@@ -141,10 +142,6 @@ impl Run {
         let hash = |value: &Json| value.reference().map(|payload| payload.hash);
         missing.sort_unstable_by_key(hash);
         missing.dedup();
-        // A workflow gets a failure that it has handled from its record, and does not make the call again.
-        let unknown = (self.unknown_calls().chain(self.calls_in_doubt()))
-            .filter(|step| !self.outward_steps(*step).any(|it| recorded.contains(&it)));
-        let unknown_outcomes = Vec::from_iter(unknown.map(|step| self.name_of(step)));
         missing
             .is_empty()
             .then_some(Inheritance {
@@ -154,7 +151,8 @@ impl Run {
                 replay: None,
                 rehearsed: None,
                 thread,
-                unknown_outcomes,
+                offers,
+                unknown_outcomes: self.unknown_outside(&recorded),
                 unsettled: self.unsettled_outside(|step| recorded.contains(&step)),
                 left: Vec::new(),
             })

@@ -3,6 +3,8 @@
 //! payment is in doubt could pay twice. With this list, the runtime can refuse the fork, or ask the user to name the
 //! calls.
 
+use std::collections::BTreeSet;
+
 use super::Inheritance;
 use crate::ids::{RunId, StepIndex};
 use crate::run::{Repetition, Ruling, Run, StepStatus};
@@ -28,6 +30,15 @@ impl Run {
     /// The unsettled calls of this run, for a fork that names no step in `from`.
     pub fn unsettled_in_fork(&self) -> Unsettled {
         self.unsettled_outside(|step| self.is_inherited(step))
+    }
+
+    /// The addresses of the calls that got no answer or are still in doubt, except for those in the `recorded` calls of
+    /// functions. A workflow gets a failure that it has handled from its record, and does not make the call again.
+    pub(super) fn unknown_outside(&self, recorded: &BTreeSet<StepIndex>) -> Vec<String> {
+        (self.unknown_calls().chain(self.calls_in_doubt()))
+            .filter(|step| !self.outward_steps(*step).any(|it| recorded.contains(&it)))
+            .map(|step| self.name_of(step))
+            .collect()
     }
 
     /// The unsettled calls of this run, except for those that are, or lie inside, an undo or a step that `is_kept`.

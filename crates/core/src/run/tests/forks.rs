@@ -1,6 +1,8 @@
 //! Forks, case by case. Those with models are in `agents/forks.rs`, those of requests in
 //! `crates/server/tests/api/forks.rs`.
 
+mod completed;
+
 use super::waits::{answer, signal};
 use super::*;
 use crate::run::{Inheritance, Preview};

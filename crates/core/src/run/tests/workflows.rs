@@ -12,6 +12,7 @@ mod client;
 mod doubts;
 mod drops;
 mod faults;
+mod forks;
 mod function;
 mod inbox;
 mod one_by_one;

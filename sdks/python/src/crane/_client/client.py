@@ -314,8 +314,9 @@ class Client(Administration):
 
         The steps in `from_` run again, with all behind them. `key` and `wait` are those of `submit`.
 
-        With `refuse_unknown_outcomes` or `repeat`, raises `ApiError` (409) if the fork may make a call again whose
-        outcome is unknown and which `repeat` does not name. Its `details["unknown_outcomes"]` lists all such calls.
+        With `refuse_unknown_outcomes` or `repeat`, raises `ApiError` (409) if the fork may make an at-most-once call
+        again that has completed or whose outcome is unknown, and that `repeat` does not name. Its `details["steps"]`
+        lists these, and `details["unknown_outcomes"]` all whose outcome is unknown. `from_` can name a completed call.
         """
         query = _query(None, wait=duration(wait) if wait else None)
         guard = present(refuse_unknown_outcomes=refuse_unknown_outcomes or None, repeat=repeat or None)

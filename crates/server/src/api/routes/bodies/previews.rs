@@ -1,5 +1,6 @@
 //! The response bodies for the preview of a fork and of a bulk action.
 
+use crane_core::run::CompletedCall;
 use crane_router::PossibleEffect;
 use serde::Serialize;
 use utoipa::ToSchema;
@@ -14,6 +15,10 @@ pub(in crate::api) struct ForkPreview {
     #[serde(skip_serializing_if = "Vec::is_empty")]
     #[schema(value_type = Vec<crane_api_types::PossibleEffect>)]
     pub(in crate::api) possible_effects: Vec<PossibleEffect>,
+    /// The completed at-most-once calls that the fork may make again.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    #[schema(value_type = Vec<crane_api_types::CompletedCall>)]
+    pub(in crate::api) completed_calls: Vec<CompletedCall>,
 }
 
 /// The runs that a bulk action would change.

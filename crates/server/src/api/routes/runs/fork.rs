@@ -53,7 +53,7 @@ enum RunOrForkPreview {
         (status = CREATED, body = Run, description = "The fork was created and is saved",
             headers(("location" = String, description = "URL path of the fork"))),
         (status = OK, body = RunOrForkPreview, description = "The preview, or the fork that an earlier request with this key created"),
-        (status = CONFLICT, body = crane_api_types::ApiError, description = "The key was used with another request; or the fork may repeat the calls in `details.unknown_outcomes`, and `repeat` lacks those in `details.steps`"),
+        (status = CONFLICT, body = crane_api_types::ApiError, description = "The key was used with another request; or `repeat` lacks the calls in `details.steps`, which have completed unless they are in `details.unknown_outcomes`"),
         (status = GONE, body = crane_api_types::ApiError, description = "The run that this key has created was erased"),
         (status = TOO_MANY_REQUESTS, body = crane_api_types::ApiError, description = "Too many runs are waiting (`limits.pending_runs`)"),
     ),
@@ -84,9 +84,11 @@ pub(super) async fn post_fork(
         .await
         .map_err(RouteError::from)?;
     if is_preview {
-        let preview = runtime.preview(&request).await.map_err(RouteError::from)?;
+        let preview = Box::pin(runtime.preview_with_completed_calls(&request));
+        let (preview, completed_calls) = preview.await.map_err(RouteError::from)?;
         let shown = previews::ForkPreview {
             possible_effects: Box::pin(api.node.router().forked_effects(id, &preview)).await?,
+            completed_calls,
             released: ForkPreview::from(preview),
         };
         return answer::json(StatusCode::OK, &shown);

@@ -1,0 +1,264 @@
+//! The preview of a fork, and its *guard*: the refusal of a fork that may make an at-most-once call again which is in
+//! doubt or has completed, unless the request names that call. The core finds such calls in one run, and this file takes
+//! it through the source's children.
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+
+use crane_core::run::{CompletedCall, Preview, Reuse, Submission, Trail, Unsettled};
+use crane_core::tool::ToolCatalog;
+use crane_core::{Run, RunId};
+
+use super::{Runtime, children};
+use crate::mail::submit::{Derived, ForkGuard, Request, SubmitError, read_to_submit};
+use crate::support::background::blocking;
+use crate::support::error::finding;
+use crate::workers::bodies::ReportedBodies;
+
+/// What a fork would do.
+struct Outlook {
+    /// Its `unknown_outcomes` include the [`Unsettled`] calls. One in a child run has the address of the source's step.
+    preview: Preview,
+    /// The first of those that may still be running.
+    running: Option<String>,
+    completed: Vec<CompletedCall>,
+}
+
+/// Whether a guard could refuse this fork. Finding out takes a preview, which costs as much as starting the fork.
+pub(super) fn may_matter(guard: &ForkGuard, source: &Run, fork: &Submission) -> bool {
+    let unsettled = unsettled_of(fork);
+    let (calls, trails) = source.completed_calls(&Trail::new(source.id, &[]), &Reuse::default());
+    !(guard.repeat.is_empty() && calls.is_empty() && trails.is_empty())
+        || !(unsettled.calls.is_empty() && unsettled.children.is_empty())
+        || source.unknown_calls().next().is_some()
+}
+
+impl Runtime {
+    /// What the fork that this request asks for would keep and call. No run is created.
+    ///
+    /// # Errors
+    /// When the request is invalid, or its source cannot be read.
+    pub async fn preview(&self, request: &Request) -> Result<Preview, SubmitError> {
+        Ok(Box::pin(self.preview_with_completed_calls(request))
+            .await?
+            .0)
+    }
+
+    /// As [`Runtime::preview`], with the completed at-most-once calls that the fork may make again.
+    #[doc(hidden)]
+    pub async fn preview_with_completed_calls(
+        &self,
+        request: &Request,
+    ) -> Result<(Preview, Vec<CompletedCall>), SubmitError> {
+        let unguarded = Request {
+            fork_guard: None,
+            ..request.clone()
+        };
+        let fork = Box::pin(self.check_request(&unguarded, None)).await?;
+        let outlook = Box::pin(self.outlook(request, fork)).await?;
+        Ok((outlook.preview, outlook.completed))
+    }
+
+    /// Checks the guard of a fork as [`Runtime::submit`] would, on any node. No run is created.
+    ///
+    /// # Errors
+    /// The guard refuses the fork, the request is invalid, or its source cannot be read.
+    pub async fn check_fork_guard(&self, request: &Request) -> Result<(), SubmitError> {
+        let checked = async {
+            let id = self.id_of(request);
+            // A repeated request finds its fork, whatever has become of the source.
+            if self.summary(id).await.map_err(read_to_submit)?.is_none() {
+                Box::pin(self.check_request(request, None)).await?;
+            }
+            Ok(())
+        };
+        checked.await.map_err(|error| self.refuse(error))
+    }
+
+    /// Refuses a fork that may repeat a call which still runs, or one that its guard does not name.
+    pub(super) async fn apply_guard(
+        &self,
+        guard: &ForkGuard,
+        request: &Request,
+        fork: Submission,
+    ) -> Result<(), SubmitError> {
+        let outlook = self.outlook(request, fork).await?;
+        if let Some(step) = outlook.running {
+            let message = format!(
+                "a worker may still be running a call at step {step}, which the fork would make again; wait for its end, or cancel the source and stop that worker"
+            );
+            return Err(SubmitError::Invalid(vec![finding("source", message)]));
+        }
+        require_named(guard, outlook.preview.unknown_outcomes, &outlook.completed)
+    }
+
+    /// Lets the run see which calls' code (their *bodies*) is still running in workers after their attempts ended.
+    /// Workers report that only to the run's owner.
+    pub(super) fn watch_own_bodies(&self, run: &mut Run) {
+        if self.holds(run.id.shard()) {
+            run.watch_bodies(|| ReportedBodies::of(&self.services));
+        }
+    }
+
+    async fn outlook(&self, request: &Request, fork: Submission) -> Result<Outlook, SubmitError> {
+        let unsettled = unsettled_of(&fork);
+        let (mut preview, reuse) = self.dry_run(fork).await?;
+        let running = Box::pin(self.add_unsettled(&mut preview, unsettled)).await?;
+        let completed = match request.derived.as_deref() {
+            Some(Derived::Fork { source, from, .. }) => {
+                Box::pin(self.repeated_calls(*source, from, &preview, reuse)).await?
+            }
+            _ => Vec::new(),
+        };
+        Ok(Outlook {
+            preview,
+            running,
+            completed,
+        })
+    }
+
+    /// Adds the unsettled calls that the fork may repeat to its preview, and returns the first that may still be running.
+    async fn add_unsettled(
+        &self,
+        preview: &mut Preview,
+        unsettled: Unsettled,
+    ) -> Result<Option<String>, SubmitError> {
+        let (mut calls, mut children) = (unsettled.calls, unsettled.children);
+        let (may_call, kept) = (
+            preview.may_call(),
+            BTreeSet::from_iter(preview.kept.clone()),
+        );
+        calls.retain(|(step, _)| may_call(step.as_str()) && !kept.contains(step));
+        children.retain(|(step, _)| may_call(step.as_str()) && !kept.contains(step));
+        while let Some((via, id)) = children.pop() {
+            if let Some(mut child) = self.read_for_fork(id).await? {
+                self.watch_own_bodies(&mut child);
+                let found = child.unsettled_in_fork();
+                calls
+                    .extend((found.calls.iter()).map(|(_, is_running)| (via.clone(), *is_running)));
+                children.extend(found.children.iter().map(|(_, id)| (via.clone(), *id)));
+            }
+        }
+        let running = calls.iter().find(|(_, is_running)| *is_running);
+        let running = running.map(|(step, _)| step.clone());
+        let mut listed = BTreeSet::from_iter(preview.unknown_outcomes.clone());
+        let steps = calls.into_iter().map(|(step, _)| step);
+        preview
+            .unknown_outcomes
+            .extend(steps.filter(|step| listed.insert(step.clone())));
+        Ok(running)
+    }
+
+    /// The completed at-most-once calls that the previewed fork may make again.
+    async fn repeated_calls(
+        &self,
+        source: RunId,
+        from: &[String],
+        preview: &Preview,
+        mut reuse: Reuse,
+    ) -> Result<Vec<CompletedCall>, SubmitError> {
+        let may_call = preview.may_call();
+        let mut calls = self.calls_outside(Trail::new(source, from), &reuse).await?;
+        calls.retain(|call| may_call(call.via.as_str()));
+        // The fork's children may keep some of them. That takes a dry run of each, which most forks do not need.
+        if calls.iter().all(|call| call.run_id == source) || reuse.children.is_empty() {
+            return Ok(calls);
+        }
+        while let Some(order) = reuse.children.pop() {
+            let Some(new) = order.creation().filter(|new| !new.sources().is_empty()) else {
+                continue;
+            };
+            let request = children::request(&order, new);
+            match Box::pin(self.derive_child(&request, &new.sources(), None)).await {
+                Ok(child) => reuse.add(self.dry_run(child).await?.1),
+                // Only the child's step would fail.
+                Err(SubmitError::Invalid(_)) => {}
+                Err(error) => return Err(error),
+            }
+        }
+        calls = self.calls_outside(Trail::new(source, from), &reuse).await?;
+        calls.retain(|call| may_call(call.via.as_str()));
+        Ok(calls)
+    }
+
+    /// The completed at-most-once calls that are not reused, along a trail and all that follow from it.
+    async fn calls_outside(
+        &self,
+        first: Trail,
+        reuse: &Reuse,
+    ) -> Result<Vec<CompletedCall>, SubmitError> {
+        let (mut open, mut found) = (vec![first], Vec::new());
+        while let Some(trail) = open.pop() {
+            if let Some(run) = self.read_for_fork(trail.run).await? {
+                let (calls, trails) = run.completed_calls(&trail, reuse);
+                found.extend(calls);
+                open.extend(trails.into_iter().rev());
+            }
+        }
+        Ok(found)
+    }
+
+    /// One of the many runs that a guard may have to read; `None` if retention has removed it.
+    async fn read_for_fork(&self, id: RunId) -> Result<Option<Run>, SubmitError> {
+        // Reading a run from memory never yields, so let other tasks run.
+        tokio::task::yield_now().await;
+        Box::pin(self.load(id)).await.map_err(read_to_submit)
+    }
+
+    async fn dry_run(&self, mut submission: Submission) -> Result<(Preview, Reuse), SubmitError> {
+        submission.accepted.claims.clear();
+        let (id, services, permit) = (
+            self.random_id(),
+            self.services.clone(),
+            self.forks.clone().acquire_owned().await,
+        );
+        // A dry run takes all turns of a run without yielding, so it runs on a blocking thread.
+        let preview = blocking(move || {
+            let _permit = permit;
+            let catalog: Arc<dyn ToolCatalog + Send + Sync> = services.tools.current();
+            let now = services.clock.now();
+            Preview::with_reuse(id, submission, &catalog, now, &services.limits)
+        });
+        preview.await.ok_or(SubmitError::Stopping)
+    }
+}
+
+fn unsettled_of(fork: &Submission) -> Unsettled {
+    let source = fork.inheritance.as_ref();
+    source.map_or_else(Unsettled::default, |source| source.unsettled().clone())
+}
+
+/// Refuses a fork unless its guard names exactly the calls that it may make again. It need not name a `completed` call
+/// that `from` has named.
+fn require_named(
+    guard: &ForkGuard,
+    unknown: Vec<String>,
+    completed: &[CompletedCall],
+) -> Result<(), SubmitError> {
+    let mut seen = BTreeSet::from_iter(guard.repeat.iter().map(String::as_str));
+    let required = completed.iter().filter(|call| !call.named);
+    let required =
+        (unknown.iter().map(String::as_str)).chain(required.map(|call| call.via.as_str()));
+    let unnamed = Vec::from_iter(
+        required
+            .filter(|step| seen.insert(*step))
+            .map(str::to_owned),
+    );
+    if !unnamed.is_empty() {
+        let all = unknown;
+        return Err(SubmitError::UnknownOutcomes { all, unnamed });
+    }
+    let mut repeated = BTreeSet::from_iter(unknown.iter().map(String::as_str));
+    repeated.extend(completed.iter().map(|call| call.via.as_str()));
+    let names = guard.repeat.iter().enumerate();
+    let findings = Vec::from_iter(names.filter(|(_, step)| !repeated.contains(step.as_str())).map(|(index, step)| {
+        let message = format!(
+            "the fork repeats no call with an unknown outcome at \"{step:.200}\", nor a completed one that is at most once; to run a step again that it would keep, name it in \"from\""
+        );
+        finding(&format!("repeat[{index}]"), message)
+    }));
+    match findings.is_empty() {
+        true => Ok(()),
+        false => Err(SubmitError::Invalid(findings)),
+    }
+}

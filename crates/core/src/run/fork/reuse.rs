@@ -1,0 +1,94 @@
+//! Works out which results of its source a fork reuses. The source *offers* the results that it copies, each under a
+//! condition, and a dry run of the fork shows which conditions hold.
+//!
+//! A dry run executes no workflow function. But a function that changes an at-most-once call is held for a person, and
+//! so is one that changes a workflow, a plan or an agent around such a call. So what a function has called counts as
+//! reused, provided that its workflow gets the source's record.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use crate::ids::{RunId, StepIndex};
+use crate::run::{ChildOrder, Run};
+
+/// A step whose result a source has copied into its fork.
+#[derive(Clone, Debug)]
+pub(super) struct Offer {
+    run: RunId,
+    step: String,
+    condition: Condition,
+}
+
+/// When the fork does not make the calls of an offered step again.
+#[derive(Clone, Copy, Debug)]
+enum Condition {
+    Always,
+    /// A step of the fork keeps the result with this key.
+    Kept(u128),
+    /// A workflow of the fork takes the record with this key.
+    RecordTaken(u128),
+}
+
+/// What a dry run of a fork has shown about the results that it reuses.
+#[doc(hidden)]
+#[derive(Debug, Default)]
+pub struct Reuse {
+    /// The steps that are reused with all that is inside them, each with its run.
+    steps: BTreeSet<(RunId, String)>,
+    /// The orders that would create the fork's children. A dry run of each shows what that child reuses.
+    pub children: Vec<ChildOrder>,
+}
+
+impl Reuse {
+    pub(super) fn has(&self, run: RunId, step: String) -> bool {
+        self.steps.contains(&(run, step))
+    }
+
+    /// Adds what a child of the fork reuses.
+    pub fn add(&mut self, child: Self) {
+        self.steps.extend(child.steps);
+        self.children.extend(child.children);
+    }
+}
+
+impl Run {
+    /// In the source: the offer of a step that is copied. `key` is the key of its result, if it has one.
+    pub(super) fn offer(&self, step: StepIndex, key: Option<u128>) -> Option<Offer> {
+        let around = self.outward_steps(step).skip(1);
+        let workflow = around.filter(|it| self.executor(*it).keeps_a_record());
+        let condition = match workflow.last() {
+            None => Condition::Kept(key?),
+            // The key of a record depends on the input only through the items of the loops around it.
+            Some(workflow) if self.items_around(workflow).is_empty() => Condition::Always,
+            Some(workflow) => Condition::RecordTaken(self.record_key(workflow)?),
+        };
+        Some(Offer {
+            run: self.id,
+            step: self.name_of(step),
+            condition,
+        })
+    }
+
+    /// In a dry run that can go no further: which of the offers it has taken.
+    pub(super) fn reuse(&self, offers: Vec<Offer>, children: Vec<ChildOrder>) -> Reuse {
+        let (mut kept, mut untaken) = (BTreeMap::<u128, usize>::new(), BTreeSet::new());
+        if let Some(memory) = &self.facts.memory {
+            for key in (memory.kept.values()).filter_map(|event| memory.steps.get(event)?.key) {
+                *kept.entry(key).or_default() += 1;
+            }
+            untaken.extend(memory.records.iter().map(|(key, _)| *key));
+        }
+        let is_taken = |offer: &Offer| match offer.condition {
+            Condition::Always => true,
+            // Equal calls have one key, and each step of the fork keeps only one of them.
+            Condition::Kept(key) => (kept.get_mut(&key).filter(|left| **left > 0))
+                .map(|left| *left -= 1)
+                .is_some(),
+            Condition::RecordTaken(key) => !untaken.contains(&key),
+        };
+        let steps = offers.into_iter().filter(is_taken);
+        Reuse {
+            steps: steps.map(|offer| (offer.run, offer.step)).collect(),
+            children,
+        }
+    }
+}

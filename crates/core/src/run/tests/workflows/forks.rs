@@ -1,0 +1,20 @@
+//! The completed at-most-once calls of a function that a fork would make again.
+
+use super::*;
+
+#[test]
+fn a_fork_repeats_the_payments_from_the_named_call_on() {
+    let mut flow = Flow::new();
+    flow.run_local(local("c", "check"));
+    flow.run_local(once("p", "pay"));
+    flow.run_local(option(local("t", "book"), "transaction", json!(true)));
+    flow.run_local(once("q", "tip"));
+    flow.run_local(local("m", "mail"));
+    flow.say(json!({"end": {}}));
+    let mut repeated = |from| flow.bench.repeated_by_fork(&order(json!({})), from);
+    assert_eq!(repeated(&[]), [""; 0]);
+    assert_eq!(repeated(&["order.mail.1"]), [""; 0]);
+    assert_eq!(repeated(&["order.check.1"]), ["order.pay.1", "order.tip.1"]);
+    assert_eq!(repeated(&["order"]), ["order.pay.1", "order.tip.1"]);
+    assert_eq!(repeated(&["order.pay"]), ["order.pay.1!", "order.tip.1"]);
+}
