@@ -24,6 +24,7 @@ mod barrier;
 mod children;
 pub mod conversations;
 mod driver;
+mod earlier_turns;
 mod effects;
 mod functions;
 mod in_place;
@@ -138,6 +139,8 @@ pub(crate) struct RunState {
     memory: Option<Box<memory::RunMemory>>,
     /// Whether [`RunMsg::MemoryTurn`] will come.
     has_memory_alarm: bool,
+    /// In a turn of a thread: when the calls of earlier turns were last read.
+    earlier_turns_read: Option<tokio::time::Instant>,
     in_place: InPlace,
 }
 
@@ -321,6 +324,7 @@ impl Actor for RunActor {
             lingering: None,
             memory: None,
             has_memory_alarm: false,
+            earlier_turns_read: None,
             in_place: InPlace::default(),
         }));
         let ending = Ending::default();

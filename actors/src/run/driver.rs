@@ -68,6 +68,9 @@ impl RunState {
             self.queue.push_back(Queued::silent(Command::TimerFired));
         }
         while self.has_turn() {
+            if self.must_read_earlier_turns() {
+                Box::pin(self.read_earlier_turns()).await?;
+            }
             if self.term.is_over() {
                 self.leave();
                 return Ok(());

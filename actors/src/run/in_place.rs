@@ -129,7 +129,7 @@ impl Inlet for RunCell {
         self.act(queued, |state, queued| {
             state.queue.push_back(queued);
             state.look_around();
-            if !state.has_turn() {
+            if !state.has_turn() || state.must_read_earlier_turns() {
                 return Vec::new();
             }
             let effects = state.take_turn();

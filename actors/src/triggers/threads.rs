@@ -16,6 +16,7 @@
 //! Architecture Invariant: a run has its place before it is created, and keeps it until it is settled. Only the owner
 //! of its shard may decide that the run will never be created.
 
+mod earlier;
 pub(crate) mod entry;
 pub(crate) mod erasing;
 mod handover;

@@ -102,6 +102,8 @@ pub use state::step::{CallHistory, StepState, StepStatus};
 pub use state::undos::UndoCounts;
 pub(crate) use state::wait::WaitReason;
 pub use state::wait::{Hold, StepWait};
+#[doc(hidden)]
+pub use threads::EarlierCall;
 pub use values::lineage::Lineage;
 pub use values::link::{LINK, LinkPlace, LinkRef, LinkTarget};
 pub use view::read;

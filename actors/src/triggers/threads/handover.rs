@@ -46,6 +46,7 @@ impl Line<'_> {
     /// state.
     pub(super) async fn interrupted(&self, holder: u64) -> Result<Handover, Error> {
         let mut handover = Handover::default();
+        handover.earlier_turns = self.earlier_turns().await;
         let (mut items, mut bytes) = (Vec::new(), 0);
         for (number, _) in self.open(limits::INTERRUPTED_MESSAGES).await? {
             if number >= holder || bytes > limits::INTERRUPTED_BYTES {

@@ -251,6 +251,7 @@ impl<'a> Line<'a> {
             self.set(self.key("state"), None).await?;
         }
         (self.head.cleared, self.head.turns, self.head.open) = (self.head.last, 0, 0);
+        self.head.earlier_turns.clear();
         Ok(())
     }
 

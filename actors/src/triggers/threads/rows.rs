@@ -33,6 +33,7 @@ use crane_store::{Error, Table};
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
+use super::earlier::EarlierTurn;
 use crate::triggers::concurrency::local::RunRound;
 
 pub(super) const LINES: &str = "of/";
@@ -78,6 +79,9 @@ pub(super) struct Head {
     #[serde(skip_serializing_if = "is_default")]
     pub(super) open: usize,
     pub(super) has_state: bool,
+    /// The turns whose calls later ones must know, the oldest first.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub(super) earlier_turns: Vec<EarlierTurn>,
     #[serde(flatten)]
     pub(super) extras: Extras,
     /// The job that is erasing the thread. It is ignored once that job has ended.

@@ -12,6 +12,7 @@ use crane_core::run::view::without_credentials;
 use crane_core::{Json, Round, Run, RunId, RunStatus, StepIndex, StepStatus, ToolName, limits};
 use crane_store::Error;
 
+use super::earlier::EarlierTurn;
 use super::line::Line;
 use super::rows::{Finished, Numbered, Open, Place, Turn, Unknown, Work, row, spare_key};
 use crate::support::error::ReadError;
@@ -26,6 +27,8 @@ pub(super) struct Ended {
     work: Option<Work>,
     /// Whether agents have continued the thread's conversation in a run that did not complete.
     has_agents: bool,
+    /// Set if later turns have to know its calls.
+    earlier_turn: Option<EarlierTurn>,
     was_due: bool,
     was_admitted: bool,
     /// The waiting messages that the turn took over, and whose runs end with it. If the turn completed, this has only
@@ -63,6 +66,7 @@ impl Ended {
             state: run.new_state().cloned(),
             work: (!is_completed && !run.replaces_state()).then(|| work_of(run)),
             has_agents: !is_completed && run.has_thread_agents(),
+            earlier_turn: EarlierTurn::of(run, is_completed),
             was_due: !run.was_never_due(),
             was_admitted: run.was_admitted(),
             taken,
@@ -168,6 +172,7 @@ impl Line<'_> {
         let head = &mut self.head;
         head.admitted = head.admitted.max(number * u64::from(ended.was_admitted));
         head.updated_at = head.updated_at.max(turn.completed_at.unwrap_or_default());
+        self.remember_calls(place.run, ended.earlier_turn);
         if state.is_some() {
             self.head.has_state = true;
             self.set(self.key("state"), state).await?;

@@ -33,6 +33,7 @@ const DETAILS = {
   signal_returned: () => "it was not read, and is kept for another wait",
   child_in_doubt: () => "so the undos are kept back",
   run_rewound: ({ extent }) => (extent === "resent" ? "a lost run may have had its key" : `the rewind is ${extent}`),
+  earlier_turns_named: () => "so that it repeats none of their calls unnoticed",
   request_hashed: () => "so that no other request can use its idempotency key",
   people_named: ({ on_behalf_of: person, submitters = [], persons = [] }) =>
     line(person && `on behalf of ${person}`, [...submitters, ...persons].map(shownName).join(", ")),

@@ -192,6 +192,9 @@ pub struct Handover {
     pub interrupted: Option<Json>,
     /// The runs of these messages.
     pub seen: Vec<RunId>,
+    /// The earlier turns that have left calls in doubt, or were cut off after a call that must not be repeated unnoticed.
+    #[doc(hidden)]
+    pub earlier_turns: Vec<RunId>,
 }
 
 /// What happens to a joined run, a message that a running turn took over, when that turn ends.

@@ -19,6 +19,7 @@ use super::accepted::RequestHash;
 use super::reconcile::{Reconcile, Settled};
 use super::rewind::Rewound;
 use crate::approvers::People;
+use crate::ids::RunId;
 use crate::json::Json;
 use crate::model::Grounds;
 use crate::tool::{ApprovalTerms, ToolError};
@@ -111,6 +112,11 @@ pub enum AddedEvent {
     RunRewound(Rewound),
     /// An operator has cleared the rewind, so deadlines and undos go on.
     RewindCleared {},
+    /// These earlier turns of the thread have made calls that this turn must not repeat unnoticed.
+    EarlierTurnsNamed {
+        /// Their runs, the oldest first.
+        runs: Vec<RunId>,
+    },
     /// A chat page stopped the turn when the attempt had streamed this text.
     TextStopped {
         /// The text, in which secrets are hidden.

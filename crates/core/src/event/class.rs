@@ -47,6 +47,7 @@ impl AddedEvent {
             | Self::RequestHashed { .. }
             | Self::RunRewound(_)
             | Self::RewindCleared {}
+            | Self::EarlierTurnsNamed { .. }
             | Self::TextStopped { .. }
             | Self::GroundsNoted(_) => Class::Other,
         }

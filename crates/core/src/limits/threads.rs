@@ -111,3 +111,9 @@ pub const UPDATE_SWEEP: std::time::Duration = std::time::Duration::from_secs(5);
 pub const UPDATE_READS: usize = 4;
 /// The stream of a page ends if such a read takes longer, including its wait.
 pub const UPDATE_READ_WAIT: std::time::Duration = std::time::Duration::from_secs(30);
+/// Most turns whose calls a thread remembers for later turns. Those without a call in doubt are forgotten first.
+pub const EARLIER_TURNS: usize = 32;
+/// How long a thread remembers the calls of a turn that was cut off, unless one is in doubt.
+pub const CUT_OFF_CALLS_KEEP: std::time::Duration = std::time::Duration::from_secs(24 * 60 * 60);
+/// How long a turn relies on having read that a call of an earlier turn is in doubt.
+pub const EARLIER_DOUBTS_FRESH: std::time::Duration = std::time::Duration::from_millis(100);

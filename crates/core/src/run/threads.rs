@@ -21,15 +21,18 @@
 //! | [`transitions`] | when each event may occur, and how it changes that state |
 //! | [`admission`] | the decisions to admit, join and release a run, and to set the thread's state |
 //! | [`inbox`], [`gather`] | the record of the messages that a turn has taken, and the wait for more |
+//! | [`earlier`] | the calls of earlier turns that this one must not repeat unnoticed |
 //! | [`stop`] | stopping a turn |
 
 mod admission;
+mod earlier;
 mod gather;
 mod inbox;
 mod state;
 mod stop;
 mod transitions;
 
+pub use earlier::EarlierCall;
 pub(super) use gather::{InboxTerms, NextLook};
 pub(super) use inbox::Inbox;
 pub(super) use state::TurnFacts;

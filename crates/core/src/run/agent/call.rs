@@ -85,6 +85,7 @@ impl Run {
         let is_destructive = spec.is_some_and(|spec| spec.destructive);
         let agent_terms = grant.terms(&input, is_destructive, self.declared_rule(step));
         let whole = Json::from_value(&input);
+        self.check_earlier_turns(step, &whole)?;
         let Some(mut terms) = self.missing_approval(step, &whole, agent_terms) else {
             return Ok(Some(whole));
         };
@@ -93,7 +94,7 @@ impl Run {
             format!("Warning: the earlier call {earlier} may already have had its effect.")
         });
         let warning = warning.or_else(|| self.repetition(agent, step, &input));
-        terms.warning = warning.map(Into::into);
+        terms.warning = warning.map(Into::into).or(terms.warning);
         // Approvers must not see credentials in the fixed arguments.
         if let (Some(shown), Value::Object(fixed)) = (
             input.as_object_mut(),

@@ -92,7 +92,10 @@ impl Run {
         };
         let mut terms = self.unmet_terms(step, demands, granted)?;
 
-        // A question is needed. What remains is to choose the arguments that it shows.
+        // A question is needed. What remains is to choose the warning and the arguments that it shows.
+        if let Some(warning) = self.warning_of_earlier_turn(step, input) {
+            terms.warning = Some(warning.into());
+        }
         if let Some(last) = last.filter(|_| validated.is_some()) {
             // The person sees the validated arguments again.
             terms.arguments.clone_from(&last.arguments);

@@ -40,6 +40,7 @@ impl Run {
             AddedEvent::UndoOwedAgain { .. } => {
                 self.is_undoing() && step.is_some_and(|it| self.facts.undos.bodies.has_entry(it))
             }
+            AddedEvent::EarlierTurnsNamed { .. } => step.is_none() && self.was_admitted(),
             AddedEvent::RunRewound(_)
             | AddedEvent::RewindCleared {}
             | AddedEvent::RequestHashed { .. }
@@ -65,6 +66,7 @@ impl Run {
             AddedEvent::RunRewound(rewound) => rewinds::fold_run_rewound(self, rewound, record),
             AddedEvent::RewindCleared {} => rewinds::fold_rewind_cleared(self, at),
             AddedEvent::GroundsNoted(grounds) => self.keep_grounds(step, grounds),
+            AddedEvent::EarlierTurnsNamed { runs } => self.fold_earlier_turns_named(runs),
             AddedEvent::TextStopped { text } => self.keep_stopped_text(step, text),
             AddedEvent::LookUpRequested {} => doubts::fold_look_up_requested(self, step, at),
             AddedEvent::LookUpStarted { overdue } => {

@@ -125,6 +125,7 @@ impl Run {
             }
             self.refused_repeat(step).map_or(Ok(()), Err)?;
         }
+        self.check_earlier_turns(step, &input)?;
         if self.hold_for_approval(cx, step, &input, None) {
             return Ok(());
         }

@@ -17,7 +17,7 @@ use crate::plan::Plan;
 use crate::run::child::slice::SliceInput;
 use crate::run::values::payloads::PayloadCache;
 use crate::run::workflow::Rehearsal;
-use crate::run::{Rewinds, Run, RunningBodies};
+use crate::run::{EarlierCall, Rewinds, Run, RunningBodies};
 use crate::time::Timestamp;
 use crate::tool::{ToolCatalog, ToolError};
 use crate::warning::Warning;
@@ -55,6 +55,8 @@ pub(in crate::run) struct Live {
     pub(in crate::run) slice_input: OnceLock<Option<Arc<SliceInput>>>,
     /// The earlier conversations that were loaded for the agents that continue them.
     pub(in crate::run) recalled: BTreeMap<StepIndex, Result<Arc<History>, ToolError>>,
+    /// In a turn of a thread: the calls of earlier turns, as the actor has last read them.
+    pub(in crate::run) earlier_calls: Vec<EarlierCall>,
     /// The steps whose children get an order (the parent's message) at the end of the turn, each with whether that
     /// order may create the child.
     pub(in crate::run) due_children: BTreeMap<StepIndex, bool>,

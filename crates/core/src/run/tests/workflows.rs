@@ -11,6 +11,7 @@ mod chat;
 mod client;
 mod doubts;
 mod drops;
+mod earlier_turns;
 mod faults;
 mod forks;
 mod function;

@@ -11,7 +11,7 @@
 use std::sync::Arc;
 
 use crate::concurrency::thread::{Handover, JoinEnd, Sent, Thread};
-use crate::event::{Event, FailureReason};
+use crate::event::{AddedEvent, Event, FailureReason};
 use crate::ids::{Round, RunId, StepIndex};
 use crate::json::Json;
 use crate::limits::{THREAD_STATE_BYTES, THREAD_STATE_WARNING_BYTES};
@@ -45,6 +45,10 @@ impl Decision {
         if let Some(messages) = handover.interrupted {
             let runs = handover.seen;
             self.note(Event::TurnInterrupted { messages, runs });
+        }
+        if !handover.earlier_turns.is_empty() {
+            let runs = handover.earlier_turns;
+            self.note(AddedEvent::EarlierTurnsNamed { runs });
         }
     }
 }

@@ -202,6 +202,7 @@ impl Run {
             state: loaded(&turn.handover.state),
             interrupted: loaded(&turn.handover.interrupted),
             seen: Vec::new(),
+            earlier_turns: turn.handover.earlier_turns.clone(),
         };
         Some((turn.thread.clone(), handover))
     }

@@ -169,7 +169,9 @@ impl Deciding<'_, '_> {
         self.take_safeguards(step, &mut request)?;
         self.allow_interruption(step, &request)?;
         let is_new = self.run.status_of(step) == Some(StepStatus::Pending);
-        if let Some(error) = request.refusal.filter(|_| is_new) {
+        // This comes before the approval, so that nobody is asked about a call that cannot be made.
+        let in_doubt = || self.run.check_earlier_turns(step, &request.input).err();
+        if let Some(error) = request.refusal.or_else(in_doubt).filter(|_| is_new) {
             self.apply(failed(step, Attempt(0), error))
         } else if request.needs_approval && is_new && !self.may_be_kept(step) {
             // Ask about the input that the call will run with. A call that is made again keeps its recorded input, also

@@ -32,6 +32,7 @@ fn admit(round: u32, state: Value) -> Input {
         state: text(state),
         interrupted: text(json!([{"input": {"round": round}}])),
         seen: vec![RunId::from_bytes([1; 16])],
+        ..Handover::default()
     };
     Input::AdmitTurn(Round(round), Box::new(handover))
 }
