@@ -61,6 +61,11 @@ pub(crate) fn outcome(call: &OutcomeQuestion) -> String {
         ),
         ("last look-up", call.problem.clone()),
         ("late result", late),
+        (
+            "result type",
+            call.result_schema.as_ref().map(Value::to_string),
+        ),
+        ("refused result", call.refused_result.clone()),
     ];
     parts
         .iter()
@@ -121,12 +126,23 @@ pub(super) fn sentence(
     paint: Paint,
 ) -> Option<String> {
     let cut = |text: &str| one_line(text, ERROR_CHARS);
+    // Once a person is asked, the call is looked up every hour for weeks, and only a change deserves a line.
+    let is_asked = run.doubt(step).is_some_and(|it| it.open_since().is_some());
     Some(match record.event.added_event()? {
         AddedEvent::CallInDoubt { error, .. } => {
             format!("{}: {}", paint.warn("in doubt"), cut(&error.message))
         }
+        AddedEvent::LookUpStarted { .. } | AddedEvent::LookUpEnded { .. } if is_asked => {
+            return None;
+        }
+        AddedEvent::LookUpRequested { repeat: Some(_) } => {
+            "is ordered again, unless one more look-up finds it".to_owned()
+        }
         AddedEvent::LookUpStarted { .. } => "is being looked up".to_owned(),
-        AddedEvent::LookUpEnded { problem } => format!("still in doubt: {}", cut(&problem)),
+        AddedEvent::LookUpEnded { problem, .. } => format!("still in doubt: {}", cut(&problem)),
+        AddedEvent::ResultAssumed { .. } => {
+            "has an assumed result, which its workflow checks".to_owned()
+        }
         AddedEvent::OutcomeAsked {} => {
             format!("waiting for its outcome: {}", outcome_question(run, step)?)
         }

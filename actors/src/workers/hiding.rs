@@ -23,7 +23,9 @@ pub(super) fn hide_in(secrets: &Secrets, entry: &mut WorkflowEntry) {
         .iter_mut()
         .chain(&mut entry.if_cancelled)
         .map(|warning| &mut warning.message);
-    for text in messages.chain(entry.missed.iter_mut().map(|missed| &mut missed.reason)) {
+    let problems = (entry.checked.iter_mut()).filter_map(|check| check.problem.as_mut());
+    let reasons = entry.missed.iter_mut().map(|missed| &mut missed.reason);
+    for text in messages.chain(problems).chain(reasons) {
         *text = secrets.mask_text(text.to_string()).into();
     }
     for recorded in &mut entry.values {

@@ -34,6 +34,8 @@ fn needs_drops(entry: &WorkflowEntry) -> bool {
     entry.rules > 0
         || !entry.drop.is_empty()
         || !entry.if_cancelled.is_empty()
+        || !entry.result_types.is_empty()
+        || !entry.checked.is_empty()
         || calls.any(|call| call.option_of_drops().is_some() || call.awaits_free_name())
 }
 
@@ -44,6 +46,8 @@ fn do_without_drops(entry: &mut WorkflowEntry) {
     entry.cancel.append(&mut entry.drop);
     entry.unread.clear();
     entry.if_cancelled.clear();
+    entry.result_types.clear();
+    entry.checked.clear();
     for call in entry.calls.iter_mut().filter(|call| call.refusal.is_none()) {
         if let Some(option) = call.option_of_drops() {
             call.refusal = Some(format!("{option}: {OPTION_TOO_NEW}").into());
@@ -64,6 +68,7 @@ mod tests {
         let sent = json!({
             "rules": 3, "drop": ["a"], "cancel": ["b"], "blocked": true,
             "if_cancelled": [{ "kind": "skipped_clean_up", "message": "m" }],
+            "result_types": [{ "target": "s", "schema": {} }], "checked": [{ "id": "c", "seq": 7 }],
             "calls": [
                 { "id": "c", "step": "s", "options": { "interruptible": true } },
                 { "id": "d", "step": "s", "options": { "clean_up": { "tool": "t" } } },

@@ -3,12 +3,14 @@
 import { isBound, may } from "../access.js";
 import { path } from "../api.js";
 import { h } from "../dom.js";
+import { cut } from "../format.js";
 import { consent, drawCall, evidence, readCall } from "./effects.js";
 import { dialog, field, jsonField } from "./forms.js";
-import { button, note, notify } from "./widgets.js";
+import { button, facts, note, notify } from "./widgets.js";
 
 /**
- * @typedef {import("./effects.js").Call & {attempt: number}} Outcome
+ * @typedef {import("./effects.js").Call & Checks & {attempt: number}} Outcome
+ * @typedef {{answered?: boolean, result_schema?: unknown, refused_result?: string}} Checks
  * @typedef {{run_id: string, step: string, outcome: Outcome, isLooking?: boolean}} Doubt
  */
 
@@ -32,7 +34,8 @@ const CHOICES = {
   },
   repeat: {
     verb: "Repeat the call",
-    consequence: "The call is made again with a new reference. If the first one still arrives, both take effect.",
+    consequence: 
+      "Unless one more look-up finds it, the call is made again with a new reference. If the first one still arrives, both take effect.",
   },
   fail: {
     verb: "Fail the call",
@@ -46,6 +49,13 @@ const MAKE = {
   consequence: "The call is made with the reference below. If it was made before, it may take effect twice.",
 };
 
+const NOTES = {
+  looking: "Crane is looking the call up, and asks a person only if it finds nothing.",
+  asking:
+    "The call is in doubt. Look for it in the other system before you answer. Until then, nothing is repeated or undone.",
+  answered: "An answer was given. A repeat waits for one more look-up, and an assumed result for its workflow's check.",
+};
+
 /** @param {Doubt} wait */
 export function doubt({ outcome, isLooking }) {
   return [
@@ -53,13 +63,18 @@ export function doubt({ outcome, isLooking }) {
       ? h("p.asked", {}, "Was ", h("code", {}, outcome.target), " already called, in a time whose records may be lost?")
       : h("p.asked", {}, "Has this call of ", h("code", {}, outcome.target), " had its effect?"),
     evidence(outcome),
-    note(
-      isLooking
-        ? "Crane is looking the call up, and asks a person only if it finds nothing."
-        : "The call is in doubt. Look for it in the other system before you answer. Until then, nothing is repeated or undone.",
-    ),
+    resultFacts(outcome),
+    note(outcome.answered ? NOTES.answered : isLooking ? NOTES.looking : NOTES.asking),
   ];
 }
+
+/** @param {Outcome} outcome */
+const resultFacts = ({ result_schema: schema, refused_result: refused }) =>
+  Boolean(schema) &&
+  facts([
+    ["Result type", h("code", {}, JSON.stringify(schema))],
+    ["Refused result", refused && h("span.error", {}, cut(refused, 600))],
+  ]);
 
 /**
  * No answer is the main button or has a shortcut, since none is safe without checking.
@@ -67,6 +82,7 @@ export function doubt({ outcome, isLooking }) {
  * @param {(url: string, body?: object) => Promise<void>} send Posts to an address below the run's.
  */
 export function settling(wait, send) {
+  if (wait.outcome.answered) return null;
   if (!may("operate")) return note("To answer this, you need the role operate.");
   const url = path`/steps/${wait.step}`;
   const look = () => send(`${url}/try-now`).then(() => notify("The call is being looked up."));
@@ -81,6 +97,7 @@ export function settling(wait, send) {
     const content = [
       h("p", {}, consequence),
       drawCall(call),
+      output && resultFacts(wait.outcome),
       (output ?? consent("I have checked that it had no effect", { required: true })).element,
       field("Comment (optional)", comment),
     ];

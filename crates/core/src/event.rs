@@ -74,6 +74,8 @@ pub use lease::TaskLease;
 pub use model::{AddedCall, AgentCall, Purpose, Reservation, Settlement};
 pub(crate) use note::{FollowedError, Note, SkippedCalls, SourceCode};
 pub use proxy::{ProxySession, RequestMatch, RequestTerms, Stamp};
+#[doc(hidden)]
+pub use reconcile::RepeatOrder;
 pub use reconcile::{Reconcile, Settled};
 pub use replay::{ReplayTerms, SourceCall};
 pub use trace::ErrorTrace;

@@ -29,6 +29,8 @@ pub(crate) use call::{IfChanged, Options, ReplayMode, UndoKind, UndoOptions, Und
 pub(crate) use entry::DROPPING_RULES;
 #[doc(hidden)]
 pub use entry::{CallError, LocalResult, ReceivedEntry, WorkflowEnd, WorkflowEntry};
+#[doc(hidden)]
+pub use entry::{CheckedResult, ResultType};
 pub use entry::{Missed, RaisedKind, RecordedValue, Rehearsing};
 pub(crate) use value_id::ValueId;
 #[doc(hidden)]

@@ -136,6 +136,28 @@ def test_ordered_repeat_has_new_reference_and_asks_again(sdk: Sdk, payer: str):
     assert (len(bank.paid), bank.paid, bank.approvers) == (2, [*dict.fromkeys(bank.looks)], ["eve", "max"])
 
 
+@both
+def test_ordered_repeat_takes_what_one_more_look_finds(sdk: Sdk, payer: str):
+    bank = sdk.bank
+    bank.answers, bank.finds = [LOST], app.fail(app.Error("down"))
+    wait = sdk.server.outcome(run := sdk.pay(payer))
+    bank.finds = FOUND
+    sdk.client.settle(wait, wait.step, "repeat")
+    assert (run.result(), len(bank.paid), sdk.settled(run)) == (8, 1, ["reconciled"])
+
+
+@pytest.mark.parametrize("payer", ["unsure", "tool"])
+def test_assumed_result_of_another_type_opens_the_question_again(sdk: Sdk, payer: str):
+    bank, server = sdk.bank, sdk.server
+    bank.answers = [LOST]
+    first = server.outcome(run := sdk.start(sdk.reservation(), sdk.payment(payer)))
+    assert "'id'" in str(first.outcome.result_schema)
+    sdk.client.settle(first, first.step, "assume", output="receipt-1")
+    assert '"receipt-1" does not fit' in server.outcome(run).outcome.refused_result
+    server.settle(run, "assume", output={"id": 5})
+    assert (run.result(), len(bank.paid), bank.undone, sdk.warnings(run)) == (5, 1, [], [])
+
+
 @pytest.mark.parametrize(("action", "status"), [("repeat", "completed"), ("fail", "failed")])
 @pytest.mark.only_in("python", action="repeat")
 @pytest.mark.only_in("typescript", action="fail")

@@ -140,6 +140,13 @@ export function startFacts(item: { id: string; value?: unknown }): { call: strin
   return item.id.startsWith(START) ? { call: item.id.slice(START.length), facts: item.value } : undefined
 }
 
+const ASSUMED = ':assumed.'
+
+/** If an item of the record is a result to check: the id of its call. The value has `seq` and `output`. */
+export function assumedResult({ id }: { id: string }): string | undefined {
+  return id.startsWith(ASSUMED) ? id.slice(ASSUMED.length) : undefined
+}
+
 const RETURNED = ':returned.'
 
 /** If an item of the record says that a signal has gone back: the id of its wait. The value is the `seq` of that end. */

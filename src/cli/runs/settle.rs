@@ -1,20 +1,29 @@
 //! `crane runs answer` with `--assume`, `--repeat` or `--fail`: records what a person found out about a *call in
 //! doubt*, which is a call that may or may not have had its effect.
 
-use crane_client::{OpenWait, OutcomeAnswer};
+use std::time::Duration;
+
+use crane_client::{Client, OpenWait, OutcomeAnswer};
 use crane_core::event::Settled;
-use crane_core::run::OpenWaits;
-use crane_core::{Address, Attempt, Run, RunStatus};
+use crane_core::limits::LOOK_UP_TIMEOUT;
+use crane_core::run::{Doubt, OpenWaits};
+use crane_core::{Address, Attempt, Run, RunId, RunStatus};
 
 use super::control::{Change, change};
 use super::last;
 use super::reference::Reference;
-use crate::cli::failure::Failure;
+use crate::cli::failure::{FAILED, Failure};
 use crate::cli::format::Format;
 use crate::cli::session::Access;
 use crate::cli::target::Target;
 use crate::cli::watch;
 use crate::live::calls;
+use crate::output::one_line;
+
+/// How much longer than its look-up may take the command waits for the fate of a repeat.
+const CHECK_MARGIN: Duration = Duration::from_secs(5);
+/// The first pause between two readings of the run meanwhile.
+const FIRST_PAUSE: Duration = Duration::from_millis(100);
 
 /// An answer on its way to a call in doubt.
 #[derive(Debug)]
@@ -45,17 +54,66 @@ impl Settling {
             let run = client
                 .settle(id, step.as_str(), attempt, &self.answer, comment)
                 .await?;
-            let how = calls::settled(match self.answer {
-                OutcomeAnswer::Assume(_) => Settled::Assumed,
-                OutcomeAnswer::Repeat => Settled::Repeated,
-                _ => Settled::Failed,
-            });
+            // A node that only saves what it is sent has no worker, so the look-up is left to the next one.
+            let patience = match (&self.answer, &connection.local) {
+                (OutcomeAnswer::Repeat, None) => LOOK_UP_TIMEOUT + CHECK_MARGIN,
+                _ => Duration::ZERO,
+            };
+            let checked = Box::pin(after_check(client, id, &step, patience)).await?;
+            let (fate, code) = self.fate(&checked, &step, attempt);
             Ok(Change {
                 is_due: matches!(run.status, RunStatus::Pending | RunStatus::Running),
-                ..Change::new(id, format!("step {step} of run {id} was {how}"))
+                code,
+                ..Change::new(id, format!("step {step} of run {id} {fate}"))
             })
         });
         sent.await
+    }
+
+    /// What has become of the answer, as the end of a sentence about its step, and the exit code.
+    fn fate(&self, run: &Run, step: &Address, attempt: Attempt) -> (String, u8) {
+        let call = run.find(step.as_str());
+        let doubt = call.and_then(|call| run.doubt(call));
+        let doubt = doubt.filter(|doubt| doubt.attempt == attempt);
+        let settled = call.and_then(|call| run.settlement_of(call, attempt));
+        let last_look = |problem: Option<&str>| {
+            let said = problem.map(|it| format!("; last look-up: {}", one_line(it, usize::MAX)));
+            said.unwrap_or_default()
+        };
+        let fate = match (&self.answer, doubt, settled) {
+            (OutcomeAnswer::Repeat, Some(doubt), _) if !doubt.is_answered() => {
+                let why = last_look(doubt.problem.as_deref());
+                return (
+                    format!("was not repeated, and is still in doubt{why}"),
+                    FAILED,
+                );
+            }
+            (OutcomeAnswer::Repeat, Some(_), _) => {
+                "was ordered again, unless one more look-up finds it".to_owned()
+            }
+            (OutcomeAnswer::Repeat, None, Some((Settled::Repeated, problem))) => {
+                format!(
+                    "was {}{}",
+                    calls::settled(Settled::Repeated),
+                    last_look(problem)
+                )
+            }
+            (OutcomeAnswer::Repeat, None, Some((how, _))) => {
+                format!("was not repeated, since it was {}", calls::settled(how))
+            }
+            (OutcomeAnswer::Repeat, None, None) => {
+                format!("was {}", calls::settled(Settled::Repeated))
+            }
+            (OutcomeAnswer::Assume(_), Some(_), _) => format!(
+                "was {}; if the result does not fit its type, the question is asked again",
+                calls::settled(Settled::Assumed)
+            ),
+            (OutcomeAnswer::Assume(_), None, _) => {
+                format!("was {}", calls::settled(Settled::Assumed))
+            }
+            _ => format!("was {}", calls::settled(Settled::Failed)),
+        };
+        (fate, 0)
     }
 
     fn is_for(&self, step: &Address) -> bool {
@@ -98,5 +156,26 @@ impl Settling {
                 ),
             },
         ))
+    }
+}
+
+/// The run once the answer about this step is no longer being checked, or else when `patience` is over.
+async fn after_check(
+    client: &Client,
+    id: RunId,
+    step: &Address,
+    patience: Duration,
+) -> Result<Run, Failure> {
+    let mut waited = Duration::ZERO;
+    loop {
+        let run = Box::pin(client.folded(id)).await?;
+        let doubt = run.find(step.as_str()).and_then(|call| run.doubt(call));
+        if waited >= patience || !doubt.is_some_and(Doubt::is_answered) {
+            return Ok(run);
+        }
+        // Most look-ups take a moment, and a long run is dear to read.
+        let pause = (waited / 4).max(FIRST_PAUSE);
+        tokio::time::sleep(pause).await;
+        waited += pause;
     }
 }

@@ -1,6 +1,7 @@
 """Who gets the look-up of a call in doubt, and when there is none."""
 
 import json
+from concurrent.futures import ThreadPoolExecutor
 
 import pytest
 from kit import eventually, python_worker
@@ -63,6 +64,27 @@ def test_without_such_a_worker_a_person_is_asked(node, bank):
     assert "worker" in hurry(node, run)["outcome"]["problem"]
     assert node.api("GET", f"/runs/{run}/steps/pay")["in_doubt"]["looks"] == 5
     assert bank.poll(bank.name) == []
+
+
+def test_a_repeat_without_such_a_worker_goes_on_and_says_so(node, bank):
+    run = bank.start()
+    bank.end(error=BROKEN)
+    said = node.crane("runs", "answer", run, "--repeat").stdout
+    assert "was ordered again; last look-up: the look-up has failed" in said
+    assert bank.take()["attempt"] == 2
+
+
+def test_a_repeat_says_that_its_look_up_has_found_the_call(node, bank):
+    run = bank.start()
+    bank.end(error=BROKEN)
+    with ThreadPoolExecutor() as pool:
+        command = pool.submit(node.crane, "runs", "answer", run, "--repeat")
+        while not command.done():
+            for look in bank.poll(bank.look_up, "200ms"):
+                is_ordered = node.api("GET", f"/runs/{run}/steps/pay")["in_doubt"].get("answered")
+                bank.end(look, output={"found": "receipt"} if is_ordered else {"nothing": "not listed"})
+    assert "was not repeated, since it was reconciled" in command.result().stdout
+    assert node.until(run, "completed")["result"] == "receipt"
 
 
 @pytest.mark.parametrize("output", [None, True, "paid", {}, {"found": 1, "no_effect": "both"}, {"failed": 1}])

@@ -77,12 +77,21 @@ fn is_named(signal: &Record, batch: &[Record]) -> bool {
 /// Describes a person's answer about a call in doubt. An automatic look-up can also fail a call, so that outcome counts
 /// only if the event names a person.
 fn settlement(run: &Run, record: &Record) -> Option<String> {
-    let AddedEvent::CallSettled { how, .. } = record.event.added_event()? else {
-        return None;
+    let done = match record.event.added_event()? {
+        AddedEvent::CallSettled { how, .. }
+            if record.by.is_some() || matches!(how, Settled::Assumed | Settled::Repeated) =>
+        {
+            how.as_str()
+        }
+        // These answers may never settle the call, if they fail their checks.
+        AddedEvent::LookUpRequested { repeat: Some(_) } => {
+            "ordered again, unless a look-up finds it"
+        }
+        AddedEvent::ResultAssumed { .. } => "given a result, which its workflow checks",
+        _ => return None,
     };
     let step = run.address(record.step?.0)?;
-    (record.by.is_some() || matches!(how, Settled::Assumed | Settled::Repeated))
-        .then(|| format!("the call in doubt {step} was {}", how.as_str()))
+    Some(format!("the call in doubt {step} was {done}"))
 }
 
 /// Whether an answer is an approval. The data of a large answer is stored apart, so the outcome is then read from the

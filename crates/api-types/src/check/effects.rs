@@ -30,6 +30,15 @@ pub struct CallDoubt {
     /// Whether only a rewind of the store has put it in doubt. The call may never have been made.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub rewound: bool,
+    /// Whether a person's answer is being checked: a repeat by one more look-up, or an assumed result by the workflow.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub answered: bool,
+    /// The JSON Schema that an assumed result has to fit, if the call's workflow declares a type.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub result_schema: Option<Value>,
+    /// Why the last assumed result was refused.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub refused_result: Option<String>,
 }
 
 /// The call that a wait of the kind `outcome` asks about.
@@ -54,6 +63,12 @@ pub struct OutcomeQuestion {
     /// Whether only a rewind of the store has put it in doubt. The call may never have been made.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub rewound: bool,
+    /// The JSON Schema that an assumed result has to fit, if the call's workflow declares a type.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub result_schema: Option<Value>,
+    /// Why the last assumed result was refused.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub refused_result: Option<String>,
 }
 
 /// An at-most-once call that may have had an effect, and would be made again.

@@ -145,6 +145,7 @@ mod tests {
     fn an_added_event_is_stored_under_its_type() {
         let added = AddedEvent::LookUpEnded {
             problem: "down".into(),
+            next_at: None,
         };
         let packed = value(":note.look_up_ended", r#"{"problem":"down"}"#);
         assert_eq!(Event::from(added.clone()), packed);

@@ -19,6 +19,7 @@ const CLOCK: &str = ":clock.";
 const PARAMETERS: &str = "parameters:";
 const START_TERMS: &str = ":start.";
 const START_INPUT: &str = ":input.";
+const ASSUMED: &str = ":assumed.";
 const RETURNED: &str = ":returned.";
 
 impl<'a> ValueId<'a> {
@@ -33,6 +34,7 @@ impl<'a> ValueId<'a> {
             Self::Parameters { call } => format!("{PARAMETERS}{call}").into(),
             Self::StartTerms { call } => format!("{START_TERMS}{call}").into(),
             Self::StartInput { call } => format!("{START_INPUT}{call}").into(),
+            Self::Assumed { call } => format!("{ASSUMED}{call}").into(),
             Self::Returned { call } => format!("{RETURNED}{call}").into(),
         }
     }
@@ -47,6 +49,7 @@ impl<'a> ValueId<'a> {
             _ if let Some(call) = id.strip_prefix(PARAMETERS) => Self::Parameters { call },
             _ if let Some(call) = id.strip_prefix(START_TERMS) => Self::StartTerms { call },
             _ if let Some(call) = id.strip_prefix(START_INPUT) => Self::StartInput { call },
+            _ if let Some(call) = id.strip_prefix(ASSUMED) => Self::Assumed { call },
             _ if let Some(call) = id.strip_prefix(RETURNED) => Self::Returned { call },
             _ if id.starts_with(journal::PREFIX) => Self::Reserved(id),
             _ => Self::Drawn(id),
@@ -68,6 +71,7 @@ mod tests {
             (ValueId::Parameters { call: "a.1" }, "parameters:a.1"),
             (ValueId::StartTerms { call: "a.1" }, ":start.a.1"),
             (ValueId::StartInput { call: "a.1" }, ":input.a.1"),
+            (ValueId::Assumed { call: "a.1" }, ":assumed.a.1"),
             (ValueId::Returned { call: "a.1" }, ":returned.a.1"),
             (ValueId::Reserved(":note.7"), ":note.7"),
             (ValueId::Drawn("t.1"), "t.1"),

@@ -16,12 +16,13 @@ use serde_json::Value;
 use strum::{IntoStaticStr, VariantNames};
 
 use super::accepted::RequestHash;
-use super::reconcile::{Reconcile, Settled};
+use super::reconcile::{Reconcile, RepeatOrder, Settled};
 use super::rewind::Rewound;
 use crate::approvers::People;
 use crate::ids::RunId;
 use crate::json::Json;
 use crate::model::Grounds;
+use crate::time::Timestamp;
 use crate::tool::{ApprovalTerms, ToolError};
 
 /// What happened. It is stored as JSON, so each variant has braces, and a new field has a default. The first paragraph
@@ -53,21 +54,42 @@ pub enum AddedEvent {
         #[serde(default, skip_serializing_if = "Not::not")]
         rewound: bool,
     },
-    /// The next look-up of a call in doubt is due now.
-    LookUpRequested {},
+    /// The next look-up of a call in doubt is due now; with `repeat`, a person has ordered the call again unless the
+    /// look-up finds it.
+    LookUpRequested {
+        /// That order. A node of an earlier release ignores it, and leaves the question open.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        repeat: Option<RepeatOrder>,
+    },
     /// A look-up began; with `overdue`, a worker was still running the call.
     LookUpStarted {
         /// Whether a worker reported the body of the call as running.
         #[serde(default, skip_serializing_if = "Not::not")]
         overdue: bool,
     },
-    /// The look-up did not settle the call.
+    /// The look-up did not settle the call; the next one is due at `next_at`.
     LookUpEnded {
         /// Why not.
         problem: Arc<str>,
+        /// When the next one begins. Without it, only the first few look-ups follow each other, as in earlier releases.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        next_at: Option<Timestamp>,
     },
     /// A person is asked what has become of the call in doubt.
     OutcomeAsked {},
+    /// A person has assumed a result for the call in doubt, which its function checks first.
+    ResultAssumed {
+        /// The result.
+        output: Json,
+        /// What the person has written.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        comment: Option<Arc<str>>,
+    },
+    /// The assumed result does not fit the call's type, so the call stays in doubt.
+    AssumptionRefused {
+        /// What is wrong with it.
+        problem: Arc<str>,
+    },
     /// The call is no longer in doubt; the end of its attempt follows.
     CallSettled {
         /// What has settled it.

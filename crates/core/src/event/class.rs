@@ -28,7 +28,9 @@ impl AddedEvent {
             Self::CallInDoubt { .. } => Class::EndsAttempt,
             Self::ApprovalAsked(_)
             | Self::ReconcileSet { .. }
-            | Self::LookUpRequested {}
+            | Self::LookUpRequested { .. }
+            | Self::ResultAssumed { .. }
+            | Self::AssumptionRefused { .. }
             | Self::LookUpStarted { .. }
             | Self::LookUpEnded { .. }
             | Self::OutcomeAsked {}

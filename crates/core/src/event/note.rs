@@ -4,7 +4,8 @@
 //! about, so that it is asked again if a replay changes those results. They keep an inner workflow on the code version
 //! of its caller, which *renews* the call by making it again. They keep a model provider's error that the calling
 //! code went on from, so that a replay gets the same error. They keep the warnings that a run gets if a suspended
-//! function is cancelled. And they keep what is learned about a call's safeguards after it was recorded.
+//! function is cancelled. And they keep what is learned about a call's safeguards after it was recorded, and the
+//! type of its result.
 //!
 //! Unlike an added event, a note does not keep a node of an earlier release from loading the run. `codec/journal.rs`
 //! stores it.
@@ -13,6 +14,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
+use serde_json::Value;
 
 use crate::ids::{StepIndex, ToolName};
 use crate::proxy::StoredAnswer;
@@ -61,6 +63,8 @@ pub(crate) enum Note {
     SignalLeft(Arc<str>),
     /// In a fork: the code that has made the copied calls.
     CopiedFrom(Arc<SourceCode>),
+    /// The function expects the results of this step or tool to fit this JSON Schema.
+    Returns { target: Arc<str>, schema: Value },
     /// A caller went on after this error of a provider.
     ErrorFollowed(Arc<FollowedError>),
     /// The caller waits for the provider of this call after all, and sends its request anew.

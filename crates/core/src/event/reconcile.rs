@@ -1,6 +1,8 @@
 //! Types for settling a *call in doubt*, a call that may or may not have taken effect: who finds out, and how the doubt
 //! was resolved. A *look-up* runs the user's `reconcile` function to find out.
 
+use std::sync::Arc;
+
 use serde::{Deserialize, Serialize};
 
 /// Who finds out what has become of a call in doubt.
@@ -12,6 +14,15 @@ pub enum Reconcile {
     Ask,
     /// A function in a worker, and a person if that cannot tell.
     LookUp,
+}
+
+/// A person's order to make a call in doubt again.
+#[doc(hidden)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct RepeatOrder {
+    /// What the person has written.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub comment: Option<Arc<str>>,
 }
 
 /// What has settled a call in doubt.

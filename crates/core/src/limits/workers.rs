@@ -163,6 +163,15 @@ pub const LONGEST_LOOK_UP_PAUSE: Duration = Duration::from_secs(3_600);
 /// For how long a call in doubt is looked up without anybody asking for that.
 #[doc(hidden)]
 pub const LOOK_UP_PERIOD: Duration = Duration::from_secs(30 * 24 * 3_600);
+/// Bytes of look-ups in a run's events, after which its open questions get no further automatic ones.
+#[doc(hidden)]
+pub const RUN_LOOK_UP_BYTES: usize = 16 << 20;
+/// The largest assumed result that its function checks, in bytes.
+#[doc(hidden)]
+pub const CHECKED_RESULT_BYTES: usize = 64 << 10;
+/// The largest JSON Schema of a call's result that a run keeps, in bytes.
+#[doc(hidden)]
+pub const RESULT_SCHEMA_BYTES: usize = 16 << 10;
 /// How long a look-up waits for a busy worker, and how long it may take.
 pub const LOOK_UP_TIMEOUT: Duration = Duration::from_secs(30);
 /// Marks of rewinds that a store keeps.

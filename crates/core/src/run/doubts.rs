@@ -10,9 +10,9 @@
 //!        │
 //!   call_in_doubt            1. raise
 //!        │
-//!        ├─> look_up_started ─> look_up_ended ─┐     2. look up, at most five times
+//!        ├─> look_up_started ─> look_up_ended ─┐     2. look up, for up to 30 days
 //!        │        ^─────────── a pause ────────┤
-//!        ├─> outcome_asked <───────────────────┘     3. ask a person; at once if there is no function to look up
+//!        ├─> outcome_asked <───────────────────┘     3. ask a person after five; at once if there is no function
 //!        │
 //!        │   at any time: a look-up is conclusive, a person answers, or the call's own result arrives late
 //!        v
@@ -45,6 +45,9 @@
 //! | [`state`] | what a run remembers of doubts, and what others may ask about them |
 //! | [`transitions`] | which event may follow in which stage |
 //! | [`pauses`] | when the next look-up is due |
+//! | [`pending`] | a person's answer that has to pass a check first |
+//! | [`repeat`] | the look-up before a repeat |
+//! | [`assume`] | the check of an assumed result |
 //! | [`bodies`] | whether a worker is still running an attempt that has ended for the run |
 //! | [`enclosing`] | what a doubt means for the steps and runs around its call |
 //! | [`unknown`] | calls that have *ended* without an answer, and a person's check of them |
@@ -53,13 +56,16 @@
 //! | [`uncertain`] | all of these together, for the rule that only an operator may touch such a call |
 
 mod answer;
+mod assume;
 mod bodies;
 mod effects;
 mod enclosing;
 mod late;
 mod look_up;
 mod pauses;
+mod pending;
 mod raise;
+mod repeat;
 mod settle;
 mod state;
 mod transitions;
@@ -76,6 +82,9 @@ pub use unknown::OutcomeCheck;
 pub(crate) use look_up::{Execution, LookUpNumber};
 
 pub(super) use answer::{fold_outcome_asked, take_answer, take_late_output};
+pub(super) use assume::{
+    accept_assumed, fold_assumption_refused, fold_result_assumed, fold_result_type, refuse_assumed,
+};
 pub(super) use enclosing::{fold_child_in_doubt, fold_child_reconciles};
 pub(super) use look_up::{
     fold_look_up_ended, fold_look_up_requested, fold_look_up_started, look_up_is_due,

@@ -36,8 +36,8 @@ mod transitions;
 pub use crate::event::rewind::{Extent, Rewind, Rewinds, Rewound};
 
 pub(super) use calls::{
-    doubt_lost_attempt, is_precaution, may_have_been_made, may_have_other_reference,
-    note_call_without_effect,
+    doubt_lost_attempt, is_precaution, may_have_been_made, may_have_been_undone,
+    may_have_other_reference, note_call_without_effect,
 };
 pub(super) use marks::{clear, follow_marks};
 pub(super) use state::RunRewind;

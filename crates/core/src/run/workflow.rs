@@ -18,6 +18,7 @@
 //!   a result ──> what its call has changed in its arguments                             changes
 //!   a step reads its reference ──> a note, or the step is stopped there                 references
 //!   a recorded call begins ──> it takes the stricter options of the new code            stricter
+//!   a result that a person assumes ──> the function checks its type                     assumptions
 //!   end of the turn ──> the changes of the record since the last answer                 answer
 //!   a request to a model ──> the recorded call that fits, or a new one                  proxy
 //!   an end after a failed request ──> another attempt, or a warning                     outage
@@ -27,6 +28,7 @@
 //! for its properties.
 
 mod answer;
+mod assumptions;
 mod callers;
 mod calls;
 mod changes;

@@ -9,6 +9,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
+use serde_json::Value;
 
 use super::{Call, is_default, present};
 use crate::cause::ReportedCause;
@@ -76,6 +77,12 @@ pub struct WorkflowEntry {
     /// The ids of the local calls whose own code has read its `reference` since the last entry.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub referenced: Vec<Arc<str>>,
+    /// The types that the function expects of the results of calls that may come to be in doubt.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub result_types: Vec<ResultType>,
+    /// Whether the results that people have assumed fit those types.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub checked: Vec<CheckedResult>,
     /// How attempts of local calls have ended.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub results: Vec<LocalResult>,
@@ -156,6 +163,34 @@ pub struct Missed {
     pub id: Arc<str>,
     /// What has happened, for people.
     pub reason: Arc<str>,
+}
+
+/// The type that a function expects of the results of a step or a tool.
+#[doc(hidden)]
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct ResultType {
+    /// The name of the step or tool.
+    pub target: Arc<str>,
+    /// Whether it is a tool.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub tool: bool,
+    /// The type as a JSON Schema.
+    pub schema: Value,
+}
+
+/// What a function has found out about a result that a person has assumed.
+#[doc(hidden)]
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct CheckedResult {
+    /// The call.
+    pub id: Arc<str>,
+    /// The `seq` that has come with the result.
+    pub seq: Seq,
+    /// Why the result does not fit its type; `None` if it fits.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub problem: Option<Arc<str>>,
 }
 
 /// How an attempt of a local call has ended.

@@ -28,6 +28,10 @@ pub(crate) enum ValueId<'a> {
     /// The recorded input of the call with this id.
     StartInput { call: &'a str },
 
+    // The node sends this with a call in doubt.
+    /// The result that a person assumes for the call with this id, which the function is to check.
+    Assumed { call: &'a str },
+
     // The node sends this with a wait.
     /// The signal that ended the wait with this id has gone back. The value is the `seq` of that end.
     Returned { call: &'a str },

@@ -3,12 +3,15 @@
 //! request of such a client or operator, and a *claim* is one amount to be paid.
 //!
 //! Invariants: a completed call was paid and has its own receipt, no rewind fails a run or drops an undo, and a person
-//! is asked only about a call that has no look-up (`reconcile` call). The [bank] checks that nothing is paid twice.
+//! is asked only about a call that has no look-up (`reconcile` call), or that a lost run may have undone. The [bank]
+//! checks that nothing is paid twice.
 
 mod cases;
 
 use std::collections::BTreeSet;
 
+use crane_core::event::AddedEvent;
+use crane_core::run::Extent;
 use crane_core::{Event, Run, RunId, RunStatus, StepIndex};
 use serde_json::{Value, json};
 
@@ -134,7 +137,7 @@ fn next_order(journal: &Journal, is_present: bool) -> Option<(String, Value)> {
     if let Some(step) = run.outcome_questions().next() {
         let (input, doubt) = (run.step(step)?.input.as_ref()?.to_value(), run.doubt(step)?);
         ensure!(
-            input["reconcile"] != "look_up",
+            input["reconcile"] != "look_up" || may_have_been_undone(journal, step),
             run.id,
             "asks what its look-up knows: {:?}",
             doubt.problem
@@ -153,6 +156,17 @@ fn next_order(journal: &Journal, is_present: bool) -> Option<(String, Value)> {
     } else {
         (is_present && run.status() == RunStatus::Failed).then(|| ("retry".to_owned(), json!({})))
     }
+}
+
+/// Whether the call has an undo, and its run began while a rewind was shown.
+fn may_have_been_undone(journal: &Journal, call: StepIndex) -> bool {
+    let run = &journal.run;
+    let is_resent = journal.entries.iter().any(|entry| {
+        matches!(entry.record.event.added_event(), Some(AddedEvent::RunRewound(mark)) if mark.extent == Extent::Resent)
+    });
+    is_resent
+        && run.doubt(call).is_some_and(|doubt| doubt.is_of_rewind)
+        && run.definition(call).is_some_and(|step| step.undo.is_some())
 }
 
 fn check_end(journal: &Journal, was_unknown: bool) {

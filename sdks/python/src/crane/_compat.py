@@ -183,6 +183,7 @@ def workflow_of_step(declaration: Mapping[str, Any]) -> str | None:
 _START = ":start."
 _INPUT = ":input."
 _RETURNED = ":returned."
+_ASSUMED = ":assumed."
 
 
 def start_facts(item: Mapping[str, Any]) -> tuple[str, dict[str, Any]] | None:
@@ -201,6 +202,12 @@ def returned_signal(item: Mapping[str, Any]) -> tuple[str, float] | None:
     """If a value of the record says that a wait's signal has gone back: the wait's id, and the `seq` of that end."""
     id: str = item["id"]
     return (id.removeprefix(_RETURNED), item["value"]) if id.startswith(_RETURNED) else None
+
+
+def assumed_result(item: Mapping[str, Any]) -> tuple[str, dict[str, Any]] | None:
+    """If a value of the record is a result to check: the id of its call, and its `seq` and `output`."""
+    id: str = item["id"]
+    return (id.removeprefix(_ASSUMED), item["value"]) if id.startswith(_ASSUMED) else None
 
 
 def passed_waits(ids: bytes) -> bytes:

@@ -9,6 +9,7 @@ import { type Command, type Failure, type Task, wireError } from '../protocol/me
 import type { TextSender } from '../protocol/text-sender.js'
 import { encode } from '../serialization/encode.js'
 import type { AroundStep } from './around.js'
+import { Assumptions } from './assumptions.js'
 import { Bodies, type Outcome } from './bodies.js'
 import type { Call, Code } from './call.js'
 import { Calls, lateError } from './calls.js'
@@ -75,6 +76,7 @@ export class Attempt {
   readonly calls = new Calls(this)
   readonly outbox = new Outbox()
   readonly signals = new Signals()
+  readonly assumptions = new Assumptions(this)
   readonly cost = new Cost()
   readonly startedAt = Date.now()
   /** Whether the node takes drops, hands signals over one at a time, and takes unread ones back. */

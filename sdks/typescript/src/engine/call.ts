@@ -1,6 +1,7 @@
 // One call of a workflow's function, from the moment it is made until its promise is settled.
 
 import { AsyncResource } from 'node:async_hooks'
+import type { z } from 'zod'
 import type { Change } from '../mutations/assignments.js'
 import type { Equals } from './call-ids.js'
 import type { Watch } from './changes.js'
@@ -77,6 +78,8 @@ export interface Request {
   signal: AbortSignal | undefined
   /** Turns the recorded output into what the function gets. */
   read(output: unknown): unknown
+  /** The schema of its result, if a person may have to give that. */
+  assumedType?: z.ZodType
   body?: Body
   origin?: Origin
 }

@@ -94,6 +94,7 @@ export class Calls {
     if (scope.isOver) return call.promise
     if (!item && this.#rules) this.attempt.remember('rules', this.#rules)
     if (!item && origin) noteOrigin(this.attempt, id, origin)
+    if (item?.seq === undefined) this.attempt.assumptions.nameType(request)
     const parameters = item ? undefined : request.parameters?.()
     if (parameters) this.attempt.remember(`parameters:${id}`, parameters)
     if (request.mustBeAwaited) scope.waits.push(call)
@@ -285,6 +286,7 @@ export class Calls {
     }
     const item = this.attempt.record.update(change)
     if (!call || call.end) return false
+    this.attempt.assumptions.check(call)
     if (item.seq !== undefined) this.#end(call, item)
     // A step is sent when it is ready, which it never is under a drop. Asking for it has the node end its caller.
     else if (item.again && (!call.request.body || isUnderDrop(call.scope))) this.unsent.add(call)
@@ -335,6 +337,7 @@ export class Calls {
 
   #match(call: Call, item: Item | undefined): void {
     this.#awaited.set(call.id, call)
+    this.attempt.assumptions.check(call)
     call.isNew = !item
     call.step = item?.step
     call.changes = item?.changes

@@ -123,6 +123,7 @@ export class Execution implements EntrySource, Evictable {
       for (const item of answer.record ?? []) {
         this.attempt.record.load(item)
         this.attempt.signals.see(item)
+        this.attempt.assumptions.see(item)
       }
       for (const id of answer.ready ?? []) (this.attempt.record.due ??= new Set()).add(id)
     }
@@ -342,6 +343,7 @@ export class Execution implements EntrySource, Evictable {
       const started = startFacts(item)
       if (started) Object.assign(start.find(({ id }) => id === started.call) ?? {}, started.facts)
       attempt.signals.see(item)
+      attempt.assumptions.see(item)
       const hasFailed = item.seq !== undefined && item.error
       // The next entry says whether the body goes on.
       if (hasFailed && attempt.hasDrops && attempt.bodies.interrupt(item.id, results)) this.#hasNews = true

@@ -67,6 +67,15 @@ export function lenientReader(source: Source): (json: unknown) => unknown {
   return (json) => (currentScope()?.attempt.record.usesLegacyRules ? strict(json) : readOrWarn(json, source))
 }
 
+/** Why a schema would refuse this recorded output, if it would. What a step itself has packed or built always fits. */
+export async function misfit(schema: z.ZodType, json: unknown): Promise<Error | undefined> {
+  if (isPacked(json) || Array.isArray((json as Built | null)?.$built)) return undefined
+  return rebuild(schema, json, '').then(
+    () => undefined,
+    (error: unknown) => (error instanceof Error ? error : new Error(String(error))),
+  )
+}
+
 /** The JSON from which `exactValue` builds the same value, if there is one. It is packed only if it must be. */
 export function exactJson(value: unknown): string | undefined {
   const json = unchangedJson(value)

@@ -145,6 +145,8 @@ export interface Target {
   isInterruptible?: boolean
   /** Whether its definition says that it is not idempotent. */
   isAtMostOnce?: boolean
+  /** Whether its declaration has `reconcile`. */
+  reconciles?: boolean
   /** Whether its declaration has an approval. */
   needsApproval?: boolean
   hasThread?: boolean

@@ -6,7 +6,17 @@ import { DROP_RULES } from './record.js'
 
 const ENTRY_BYTES = 900_000
 const MOST_UNRECORDED = 1_000
-const LISTS = ['warnings', 'results', 'values', 'drop', 'cancel', 'calls', 'unrecorded'] as const
+const LISTS = [
+  'warnings',
+  'result_types',
+  'checked',
+  'results',
+  'values',
+  'drop',
+  'cancel',
+  'calls',
+  'unrecorded',
+] as const
 
 /** A result of a step. */
 export interface Result {
@@ -28,7 +38,10 @@ export interface Result {
 /** A part of an entry. */
 export type Piece =
   | Result
-  | { list: 'values' | 'drop' | 'cancel' | 'proxy' | 'unrecorded' | 'warnings'; json: string }
+  | {
+      list: 'values' | 'drop' | 'cancel' | 'proxy' | 'unrecorded' | 'warnings' | 'result_types' | 'checked'
+      json: string
+    }
   | { list: 'calls'; json: string; call: Call }
   | { list: 'end'; json: string }
 

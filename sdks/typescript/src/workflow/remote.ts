@@ -54,6 +54,8 @@ export function remote(target: Target, input: unknown = {}, options: CallOptions
     signal: options.signal,
     isInterruptible,
     newOption: needed,
+    // A caller that gives the tool's name and a schema does not know whether the tool has `reconcile`.
+    assumedType: kind === 'tool' && (target.reconciles || target.isChecked) ? target.output : undefined,
     read: target.isChecked
       ? reader(target.output, place)
       : lenientReader({ what: place, schema: target.output, isParsed: kind === 'tool' }),

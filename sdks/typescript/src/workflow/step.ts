@@ -215,6 +215,7 @@ export function define(
       isInterruptible: interruptible,
       newOption: newOption(settings),
       read,
+      assumedType: reconcile && output,
       origin,
       body: {
         run() {

@@ -159,6 +159,7 @@ export function defineTool<S extends z.ZodType, O>(
     isPure: options.pure,
     isInterruptible: interruptible,
     isAtMostOnce,
+    reconciles: !!reconcile,
     needsApproval: !!approve,
     schema: schema as Target['schema'],
   })

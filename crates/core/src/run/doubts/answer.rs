@@ -2,15 +2,18 @@
 //! the call's own output arrives after all.
 //!
 //! Both are accepted at any time during the doubt, even before `outcome_asked`. The question is not one of the run's
-//! ordinary waits, so an answer link, a chat pass, a default or a timer cannot end it.
+//! ordinary waits, so an answer link, a chat pass, a default or a timer cannot end it. A repeat and an assumed result
+//! may have to [pass a check](super::pending) before they settle the call.
 
 use std::sync::Arc;
 
 use serde::Deserialize;
 
+use super::pending::Order;
 use super::settle::{Verdict, settle};
 use super::state::set_deadline;
-use crate::event::Settled;
+use super::{assume, repeat};
+use crate::event::{AddedEvent, Reconcile, RepeatOrder, Settled};
 use crate::expr::depth;
 use crate::ids::{Attempt, StepIndex};
 use crate::json::Json;
@@ -83,6 +86,29 @@ impl Answer {
         let answer: Self = serde_json::from_str(text).ok()?;
         let needs_output = answer.outcome == Choice::Assume;
         (answer.output.is_some() == needs_output).then_some(answer)
+    }
+
+    /// What it orders, unless it fails the call.
+    fn order(&self) -> Option<Order> {
+        match self.outcome {
+            Choice::Assume => self.output.clone().map(Order::Assume),
+            Choice::Repeat => Some(Order::Repeat),
+            Choice::Fail => None,
+        }
+    }
+
+    /// The event that records it, if it has to pass a check before it settles the call.
+    fn with_check(&self, run: &Run, step: StepIndex) -> Option<AddedEvent> {
+        let comment = self.comment.clone();
+        match self.order()? {
+            Order::Repeat => {
+                let repeat = Some(RepeatOrder { comment });
+                let can_look_up = run.reconcile(step) == Some(Reconcile::LookUp);
+                can_look_up.then_some(AddedEvent::LookUpRequested { repeat })
+            }
+            Order::Assume(output) => assume::is_checked_by_function(run, step, &output)
+                .then_some(AddedEvent::ResultAssumed { output, comment }),
+        }
     }
 
     fn settles_as(&self, source: Source<'_>) -> Settled {
@@ -169,21 +195,27 @@ fn settle_as_answered(
     if is_about_other_attempt || source.answers_question_before(doubt.since) {
         return Err(Rejected::AsksAgain(run.name_of(step)));
     }
+    // The call's own output needs no check, and is better evidence than an answer that waits for one.
+    let is_from_person = matches!(source, Source::Person(_));
+    if let Some(pending) = doubt.pending.as_ref().filter(|_| is_from_person) {
+        return pending.check_duplicate(run, step, answer.order().as_ref());
+    }
     // The timed-out attempt may yet have its effect, and a repetition would then have it twice.
     if how == Settled::Repeated && run.is_body_running(step) {
         return Err(Rejected::UnfitAnswer(run.still_running_message(step)));
     }
+    if is_from_person && let Some(event) = answer.with_check(run, step) {
+        cx.note(run.added(step, event));
+        cx.attribute_to(source.by());
+        return Ok(());
+    }
 
-    // Turn the answer into the outcome that the attempt ends with. "Repeat" is a failure without an effect, after
-    // which `settle` schedules another attempt.
-    let who = source.by().map_or("a person", |by| by);
+    // Turn the answer into the outcome that the attempt ends with.
     let outcome = match (answer.output, answer.outcome) {
         (Some(output), _) => Outcome::Completed(output),
-        (None, Choice::Repeat) => {
-            let reason = format!("{who} has ordered the call again");
-            Outcome::Failed(ToolError::no_effect(reason))
-        }
+        (None, Choice::Repeat) => repeat::verdict(source.by(), None).outcome,
         (None, Choice::Assume | Choice::Fail) => {
+            let who = source.by().map_or("a person", |by| by);
             let reason = answer.comment.as_ref().unwrap_or(&doubt.error.message);
             let reason = crate::cause::foreign_text(reason);
             let message = format!("the call was in doubt, and {who} has failed it: {reason}");
@@ -266,11 +298,13 @@ fn check_duplicate(
     })
 }
 
-/// The fold of `outcome_asked`. The question never expires, and no further look-up starts unless somebody requests it.
+/// The fold of `outcome_asked`. The question never expires, so the step's only deadline is that of its look-ups.
 pub(in crate::run) fn fold_outcome_asked(run: &mut Run, step: StepIndex, at: Timestamp) {
     let Some(doubt) = run.facts.calls.doubts.open.get_mut(&step) else {
         return;
     };
     doubt.asked_at = Some(at);
-    set_deadline(run, step, None);
+    if run.reconcile(step) != Some(Reconcile::LookUp) {
+        set_deadline(run, step, None);
+    }
 }

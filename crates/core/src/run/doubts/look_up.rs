@@ -3,29 +3,36 @@
 //!
 //! A look-up is a task of the call's own step, but in a separate queue, so that no worker mistakes it for the call.
 //! The step's deadline drives it: between two look-ups the deadline is the start of the next one, and during one it is
-//! the time to give up.
+//! the time to give up. After the first five a person is asked, and the look-ups go on [more slowly](super::pauses).
+//! Between two of them the run rests like any other that waits for a time.
 
 use std::sync::Arc;
 use std::time::Duration;
 
 use serde::Deserialize;
 
+use super::pauses::look_up_pause;
+use super::pending::{Order, PendingAnswer};
+use super::repeat;
 use super::settle::{Verdict, settle};
-use super::state::set_deadline;
-use crate::event::{AddedEvent, ErrorDetail, Fact, Reconcile, Settled};
+use super::state::{Doubt, set_deadline};
+use crate::event::{AddedEvent, ErrorDetail, Fact, Reconcile, Record, RepeatOrder, Settled};
 use crate::ids::{Attempt, StepIndex};
 use crate::json::Json;
-use crate::limits::{LOOK_UP_PAUSES, LOOK_UP_TIMEOUT, Limits};
+use crate::limits::{LOOK_UP_PAUSES, LOOK_UP_TIMEOUT, Limits, RUN_LOOK_UP_BYTES};
 use crate::run::machine::context::Context;
 use crate::run::machine::report::bounded;
 use crate::run::{Effect, Outcome, Rejected, Run, StartStep, rewinds};
 use crate::time::Timestamp;
 use crate::tool::ToolError;
 
+const NO_EFFECT: &str = "the look-up has found no effect";
 const STILL_RUNNING: &str =
     "the look-up has found no effect, but a worker was still running the call";
 const OTHER_REFERENCE: &str = "the look-up has found no effect, but before the store was rewound, the call may have \
     been made under another reference; search for it by its arguments";
+const MAY_BE_UNDONE: &str = "the look-up has found nothing, but it ignores what was undone; if a lost run with this \
+    idempotency key has made and undone the call, fail it, and otherwise repeat it";
 
 /// What a task or a report of a step is about.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -69,7 +76,26 @@ enum Finding {
 }
 
 /// Why a look-up does not settle its call, in words for the person who may have to decide.
-type Problem = Arc<str>;
+enum Problem {
+    /// It has not found the call, which proves nothing yet.
+    NotFound(Arc<str>),
+    /// It has not found the call, and no later one will prove more.
+    NeedsPerson(Arc<str>),
+    /// It could not search.
+    Failed(Arc<str>),
+    /// The call has had its effect or may still have it, but the run has no result to go on with.
+    ForbidsRepeat(Arc<str>),
+}
+
+impl Problem {
+    fn text(&self) -> Arc<str> {
+        let (Self::NotFound(text)
+        | Self::NeedsPerson(text)
+        | Self::Failed(text)
+        | Self::ForbidsRepeat(text)) = self;
+        bounded(ToolError::transient(text.clone())).message
+    }
+}
 
 impl Run {
     /// The look-up that is in progress for a call.
@@ -77,11 +103,12 @@ impl Run {
         Some(self.doubt(step)?.look_up?.number)
     }
 
-    /// The fact that makes the next look-up of a call due, if it is in doubt and has a function for that.
+    /// The fact that makes the next look-up of a call due, if it is in doubt and has a function for that. A call
+    /// is not looked up while an assumed result is checked.
     pub(in crate::run) fn look_up_request(&self, step: StepIndex) -> Option<Fact> {
         self.doubt(step)?;
-        (self.reconcile(step)? == Reconcile::LookUp)
-            .then(|| self.added(step, AddedEvent::LookUpRequested {}))
+        (self.reconcile(step)? == Reconcile::LookUp && self.assumed_result(step).is_none())
+            .then(|| self.added(step, AddedEvent::LookUpRequested { repeat: None }))
     }
 }
 
@@ -97,7 +124,8 @@ pub(in crate::run) fn look_up_is_due(run: &Run, cx: &mut Context<'_>, step: Step
         cx.note(run.added(step, AddedEvent::LookUpStarted { overdue }));
         cx.decision.effects.push(Effect::StartStep(task));
     } else {
-        end_without_verdict(run, cx, step, "the look-up has not answered".into());
+        let problem = Problem::Failed("the look-up has not answered".into());
+        end_without_verdict(run, cx, step, problem);
     }
 }
 
@@ -134,8 +162,9 @@ pub(in crate::run) fn look_up_reported(
         cx.decision.events.extend(run.look_up_request(step));
         return Ok(());
     }
-    let verdict =
-        read_finding(outcome).and_then(|finding| judge(run, step, look_up, finding, cx.limits));
+    let verdict = read_finding(outcome)
+        .map_err(Problem::Failed)
+        .and_then(|finding| judge(run, step, look_up, finding, cx.limits));
     match verdict {
         Ok(verdict) => settle(run, cx, step, verdict),
         Err(problem) => end_without_verdict(run, cx, step, problem),
@@ -144,7 +173,7 @@ pub(in crate::run) fn look_up_reported(
 }
 
 /// What a look-up has found. An error of the look-up itself says nothing about the call.
-fn read_finding(outcome: Outcome) -> Result<Finding, Problem> {
+fn read_finding(outcome: Outcome) -> Result<Finding, Arc<str>> {
     match outcome {
         Outcome::Traced(outcome, _) => read_finding(*outcome),
         Outcome::Completed(output) => serde_json::from_str(output.as_str())
@@ -165,13 +194,14 @@ fn judge(
     finding: Finding,
     limits: &Limits,
 ) -> Result<Verdict, Problem> {
+    let is_ordered_again = run.doubt(step).and_then(Doubt::ordered_repeat).is_some();
     match finding {
         Finding::Found(output) => match run.check_value("output", &output, limits) {
             Ok(()) => Ok(Verdict::new(
                 Settled::Reconciled,
                 Outcome::Completed(output),
             )),
-            Err(error) => Err(error.message),
+            Err(error) => Err(Problem::ForbidsRepeat(error.message)),
         },
         Finding::Failed {
             message,
@@ -185,18 +215,27 @@ fn judge(
             };
             Ok(Verdict::new(Settled::Failed, outcome))
         }
-        Finding::Unclear(problem) => Err(problem),
+        Finding::Unclear(problem) => Err(Problem::Failed(problem)),
         // "Not found" proves nothing, since the request may yet arrive. It is enough only for the precautionary
         // look-up of a run that was sent again after a rewind.
-        Finding::Nothing(problem) if !rewinds::is_precaution(run, step) => Err(problem),
+        Finding::Nothing(problem) if !rewinds::is_precaution(run, step) => {
+            Err(Problem::NotFound(problem))
+        }
         // A body that was still running may have had its effect just after the service was asked.
         Finding::NoEffect(_) | Finding::Nothing(_)
             if look_up.overlaps_call || run.is_body_running(step) =>
         {
-            Err(STILL_RUNNING.into())
+            Err(Problem::ForbidsRepeat(STILL_RUNNING.into()))
         }
         Finding::NoEffect(_) if rewinds::may_have_other_reference(run, step) => {
-            Err(OTHER_REFERENCE.into())
+            Err(Problem::NotFound(OTHER_REFERENCE.into()))
+        }
+        Finding::NoEffect(_) | Finding::Nothing(_) if rewinds::may_have_been_undone(run, step) => {
+            Err(Problem::NeedsPerson(MAY_BE_UNDONE.into()))
+        }
+        // A person's order makes the call again even if its `retry` has no attempt left.
+        Finding::NoEffect(_) | Finding::Nothing(_) if is_ordered_again => {
+            Err(Problem::NotFound(NO_EFFECT.into()))
         }
         Finding::NoEffect(message) | Finding::Nothing(message) => {
             let error = ToolError::no_effect(message);
@@ -205,27 +244,56 @@ fn judge(
     }
 }
 
-/// Ends a look-up that has not settled its call. If it was the last automatic one, a person is asked.
+/// Ends a look-up that has not settled its call. A repeat that has waited for it goes on. Otherwise a person is asked
+/// after the first few look-ups, and again if the repeat cannot be made.
 fn end_without_verdict(run: &Run, cx: &mut Context<'_>, step: StepIndex, problem: Problem) {
-    let problem = bounded(ToolError::transient(problem)).message;
-    cx.note(run.added(step, AddedEvent::LookUpEnded { problem }));
     let Some(doubt) = run.doubt(step) else {
         return;
     };
-    // `looks` does not count this look-up yet. It is the last one if no pause is left to follow it.
-    let is_last = doubt.looks as usize >= LOOK_UP_PAUSES.len();
-    if is_last && doubt.asked_at.is_none() {
+    let text = problem.text();
+    let ended = |next_at| {
+        let problem = text.clone();
+        run.added(step, AddedEvent::LookUpEnded { problem, next_at })
+    };
+    // After a takeover, a worker may turn out to be running the call after all.
+    let may_repeat = !matches!(problem, Problem::ForbidsRepeat(_)) && !run.is_body_running(step);
+    if let Some(order) = doubt.ordered_repeat().filter(|_| may_repeat) {
+        cx.note(ended(None));
+        let failure = matches!(problem, Problem::Failed(_)).then_some(&*text);
+        let verdict = repeat::verdict(order.by.as_ref(), failure);
+        return order.carry_out(run, cx, step, verdict);
+    }
+    cx.note(ended(next_look_up(run, doubt, cx.now)));
+    // `looks` does not count this look-up yet.
+    let is_time_to_ask =
+        doubt.looks as usize >= LOOK_UP_PAUSES.len() || matches!(problem, Problem::NeedsPerson(_));
+    if is_time_to_ask && doubt.asked_at.is_none() || doubt.is_answered() {
         cx.note(run.added(step, AddedEvent::OutcomeAsked {}));
     }
 }
 
+/// When the look-up after the one that ends `now` is due.
+fn next_look_up(run: &Run, doubt: &Doubt, now: Timestamp) -> Option<Timestamp> {
+    let has_room = run.facts.calls.doubts.look_up_bytes < RUN_LOOK_UP_BYTES;
+    let pause = look_up_pause(doubt.looks + 1, now.since(doubt.since))?;
+    (has_room && !doubt.has_stopped_looking).then(|| now.after(pause))
+}
+
 /// The fold of `look_up_requested`. The next look-up is due at once, in place of any that is in progress.
-pub(in crate::run) fn fold_look_up_requested(run: &mut Run, step: StepIndex, at: Timestamp) {
+pub(in crate::run) fn fold_look_up_requested(
+    run: &mut Run,
+    step: StepIndex,
+    repeat: Option<RepeatOrder>,
+    record: &Record,
+) {
     let Some(doubt) = run.facts.calls.doubts.open.get_mut(&step) else {
         return;
     };
     doubt.look_up = None;
-    set_deadline(run, step, Some(at));
+    if let Some(RepeatOrder { comment }) = repeat {
+        doubt.pending = Some(PendingAnswer::new(Order::Repeat, comment, record));
+    }
+    set_deadline(run, step, Some(record.at));
 }
 
 /// The fold of `look_up_started`.
@@ -244,9 +312,14 @@ pub(in crate::run) fn fold_look_up_started(
         overlaps_call,
     });
     call.next_look_up.0 += 1;
-    // This deadline is only a backstop. The task ends before it, even if it waits for a worker, takes too long, and
-    // then loses that worker.
-    set_deadline(run, step, Some(at.after(3 * LOOK_UP_TIMEOUT)));
+    let limit = match doubt.ordered_repeat() {
+        // A person waits for this look-up, so its wait for a worker counts too.
+        Some(_) => LOOK_UP_TIMEOUT,
+        // This deadline is only a backstop. The task ends before it, even if it waits for a worker, takes too long, and
+        // then loses that worker.
+        None => 3 * LOOK_UP_TIMEOUT,
+    };
+    set_deadline(run, step, Some(at.after(limit)));
 }
 
 /// The fold of `look_up_ended`. The next look-up follows after a pause, unless this was the last.
@@ -254,6 +327,7 @@ pub(in crate::run) fn fold_look_up_ended(
     run: &mut Run,
     step: StepIndex,
     problem: Arc<str>,
+    next_at: Option<Timestamp>,
     at: Timestamp,
 ) {
     let Some(doubt) = run.facts.calls.doubts.open.get_mut(&step) else {
@@ -263,6 +337,8 @@ pub(in crate::run) fn fold_look_up_ended(
     doubt.look_up = None;
     doubt.problem = Some(problem);
     doubt.looks += 1;
-    let next = pause.map(|seconds| at.after(Duration::from_secs(*seconds)));
+    doubt.pending = None;
+    let next = next_at.or(pause.map(|seconds| at.after(Duration::from_secs(*seconds))));
+    doubt.has_stopped_looking = next.is_none();
     set_deadline(run, step, next);
 }

@@ -14,8 +14,8 @@ use std::collections::BTreeSet;
 
 use serde_json::Value;
 
-use super::enclosing;
 use super::state::{Doubt, set_deadline};
+use super::{assume, enclosing};
 use crate::event::{AddedEvent, Event, Fact, Reconcile};
 use crate::ids::StepIndex;
 use crate::retry::RetryPolicy;
@@ -40,6 +40,7 @@ impl Run {
 
 /// Rewrites a decision that is about to be recorded, so that no failure in it hides a possible effect.
 pub(in crate::run) fn intercept_failures(run: &Run, cx: &mut Context<'_>) {
+    assume::accept_before_ends(run, cx);
     replace_failures(run, cx);
     enclosing::mark_timeouts_as_unknown(run, cx);
 }
@@ -149,7 +150,11 @@ pub(in crate::run) fn fold_call_in_doubt(
         problem: None,
         asked_at: None,
         is_of_rewind,
+        refused_result: None,
+        may_have_been_repeated: false,
         look_up: None,
+        has_stopped_looking: false,
+        pending: None,
     };
     doubts.open.insert(step, doubt);
 
@@ -162,12 +167,17 @@ pub(in crate::run) fn fold_call_in_doubt(
 /// the call has a function for that.
 pub(in crate::run) fn renew_after_rewind(run: &mut Run, at: Timestamp) {
     for step in Vec::from_iter(run.calls_in_doubt()) {
-        let can_look_up = run.reconcile(step) == Some(Reconcile::LookUp);
+        let can_look_up = run.look_up_request(step).is_some();
         let doubts = &mut *run.facts.calls.doubts;
         doubts.calls.entry(step).or_default().returned_attempt = None;
         if let Some(doubt) = doubts.open.get_mut(&step) {
             doubt.is_of_rewind = true;
             doubt.look_up = None;
+            doubt.may_have_been_repeated |= doubt.asked_at.is_some() || doubt.is_answered();
+            // The lost time has probably carried the order out, so it must not be followed a second time.
+            if doubt.ordered_repeat().is_some() {
+                doubt.pending = None;
+            }
         }
         set_deadline(run, step, can_look_up.then_some(at));
     }

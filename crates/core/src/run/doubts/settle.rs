@@ -79,6 +79,7 @@ pub(in crate::run) fn fold_call_settled(
 ) {
     let attempt = run.last_attempt(step);
     let is_of_rewind = run.doubt(step).is_some_and(|doubt| doubt.is_of_rewind);
+    let problem = run.doubt(step).and_then(|doubt| doubt.problem.clone());
     // The call has made progress, so the function that waits for it is not what keeps killing its workers.
     run.forget_losses(step);
     run.change(step, |state| {
@@ -93,6 +94,7 @@ pub(in crate::run) fn fold_call_settled(
             how,
             by: record.by.clone(),
             at: record.at,
+            problem,
         });
     }
     // Remember the attempt, so that a success which it reports later is recognized as a contradiction.

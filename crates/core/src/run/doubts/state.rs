@@ -7,7 +7,10 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
+use serde_json::Value;
+
 use super::look_up::{LookUp, LookUpNumber};
+use super::pending::PendingAnswer;
 use crate::event::{Reconcile, Settled};
 use crate::ids::{Attempt, StepIndex};
 use crate::retry::RetryPolicy;
@@ -35,8 +38,16 @@ pub struct Doubt {
     pub asked_at: Option<Timestamp>,
     /// Whether the attempt stands for those that a rewind of the store may have lost.
     pub is_of_rewind: bool,
+    /// Why the last result that a person has assumed was refused.
+    pub(in crate::run) refused_result: Option<Arc<str>>,
+    /// Whether a person was asked or had answered before a rewind, which may so have lost a repeat of the call.
+    pub(in crate::run) may_have_been_repeated: bool,
     /// The look-up that is in progress.
     pub(super) look_up: Option<LookUp>,
+    /// Whether the automatic look-ups are over, as they are for a question that an earlier release has asked.
+    pub(super) has_stopped_looking: bool,
+    /// A person's answer that is being checked.
+    pub(super) pending: Option<PendingAnswer>,
 }
 
 /// A call that has `reconcile`, or that a rewind has put in doubt. This record outlives each of its doubts.
@@ -66,6 +77,8 @@ pub(super) struct Settlement {
     pub(super) how: Settled,
     pub(super) by: Option<Arc<str>>,
     pub(super) at: Timestamp,
+    /// Why the last look-up before it had settled nothing.
+    pub(super) problem: Option<Arc<str>>,
 }
 
 /// Everything that a run knows about calls in doubt, its own and those of its children.
@@ -75,6 +88,12 @@ pub(in crate::run) struct Doubts {
     pub(super) calls: BTreeMap<StepIndex, ReconciledCall>,
     /// The calls that are in doubt now.
     pub(super) open: BTreeMap<StepIndex, Doubt>,
+    /// Those of them whose functions have yet to check an assumed result.
+    pub(super) assumed: BTreeSet<StepIndex>,
+    /// By workflow and target: the JSON Schemas of the results that functions expect.
+    pub(super) result_schemas: BTreeMap<StepIndex, BTreeMap<Arc<str>, Value>>,
+    /// The size of the events of look-ups, which do not count for the run's limit.
+    pub(super) look_up_bytes: usize,
     /// The attempts that were settled as having had no effect. A late result may contradict that.
     pub(super) without_effect: BTreeSet<(StepIndex, Attempt)>,
     /// The steps whose child runs have begun a call with `reconcile`.
@@ -91,6 +110,9 @@ impl Unused for Doubts {
         static UNUSED: Doubts = Doubts {
             calls: BTreeMap::new(),
             open: BTreeMap::new(),
+            assumed: BTreeSet::new(),
+            result_schemas: BTreeMap::new(),
+            look_up_bytes: 0,
             without_effect: BTreeSet::new(),
             reconciling_children: BTreeSet::new(),
             children_in_doubt: BTreeMap::new(),
@@ -114,6 +136,12 @@ impl Doubts {
     /// Forgets the doubt of a step that stops waiting, because it is settled or cut off.
     pub(in crate::run) fn close(&mut self, step: StepIndex) {
         self.open.remove(&step);
+        self.assumed.remove(&step);
+    }
+
+    /// The count to which the fold adds the size of each event of a look-up.
+    pub(in crate::run) fn look_up_bytes_mut(&mut self) -> &mut usize {
+        &mut self.look_up_bytes
     }
 
     /// The attempts of a call that were settled as having had no effect, in their order.
@@ -182,13 +210,29 @@ impl Run {
     /// The calls in doubt about which a person is asked. They are not among [`Run::open_waits`].
     pub fn outcome_questions(&self) -> impl Iterator<Item = StepIndex> {
         let open = self.facts.calls.doubts.open.iter();
-        open.filter_map(|(step, doubt)| doubt.asked_at.and(Some(*step)))
+        open.filter_map(|(step, doubt)| doubt.open_since().and(Some(*step)))
+    }
+
+    /// Whether a call is in doubt, and a person has been asked about it.
+    pub(in crate::run) fn was_asked_about(&self, step: StepIndex) -> bool {
+        self.doubt(step).is_some_and(|it| it.asked_at.is_some())
+    }
+
+    /// What has settled this attempt of a call, and why the last look-up before that had not; `None` if a later attempt
+    /// was settled since.
+    #[doc(hidden)]
+    pub fn settlement_of(
+        &self,
+        step: StepIndex,
+        attempt: Attempt,
+    ) -> Option<(Settled, Option<&str>)> {
+        let latest = self.facts.calls.doubts.latest_settlement(step)?;
+        (latest.attempt == attempt).then_some((latest.how, latest.problem.as_deref()))
     }
 
     /// What has settled the last attempt of a call, if that was in doubt.
     pub fn settlement(&self, step: StepIndex) -> Option<Settled> {
-        let latest = self.facts.calls.doubts.latest_settlement(step)?;
-        (latest.attempt == self.last_attempt(step)).then_some(latest.how)
+        Some(self.settlement_of(step, self.last_attempt(step))?.0)
     }
 
     /// Whether the last attempt of a call was settled as having had no effect.

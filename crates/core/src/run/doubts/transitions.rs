@@ -25,6 +25,8 @@ pub(in crate::run) enum DoubtEvent {
     LookUpStarted,
     LookUpEnded,
     OutcomeAsked,
+    /// A result is assumed, or refused by its check.
+    Assumption,
     CallSettled,
     ChildReconciles,
     ChildInDoubt,
@@ -45,8 +47,8 @@ impl Stage {
     /// The stage after an event; `None` if the event cannot happen in this stage.
     fn after(self, event: DoubtEvent) -> Option<Self> {
         use DoubtEvent::{
-            CallInDoubt, CallSettled, ChildInDoubt, ChildReconciles, LookUpEnded, LookUpRequested,
-            LookUpStarted, OutcomeAsked, ReconcileSet,
+            Assumption, CallInDoubt, CallSettled, ChildInDoubt, ChildReconciles, LookUpEnded,
+            LookUpRequested, LookUpStarted, OutcomeAsked, ReconcileSet,
         };
         use Stage::{Idle, InDoubt, Running};
 
@@ -57,14 +59,16 @@ impl Stage {
             (Running, CallInDoubt) => Some(InDoubt),
             (Idle | InDoubt, CallInDoubt) => None,
 
-            (InDoubt, LookUpRequested | LookUpStarted | LookUpEnded | OutcomeAsked) => {
-                Some(InDoubt)
-            }
+            (
+                InDoubt,
+                LookUpRequested | LookUpStarted | LookUpEnded | OutcomeAsked | Assumption,
+            ) => Some(InDoubt),
             // The step becomes idle with the ordinary event that ends its attempt, which follows in the same decision.
             (InDoubt, CallSettled) => Some(InDoubt),
             (
                 Idle | Running,
-                LookUpRequested | LookUpStarted | LookUpEnded | OutcomeAsked | CallSettled,
+                LookUpRequested | LookUpStarted | LookUpEnded | OutcomeAsked | Assumption
+                | CallSettled,
             ) => None,
         }
     }
@@ -101,6 +105,7 @@ mod tests {
         leads_to(DoubtEvent::LookUpStarted, only_in_doubt);
         leads_to(DoubtEvent::LookUpEnded, only_in_doubt);
         leads_to(DoubtEvent::OutcomeAsked, only_in_doubt);
+        leads_to(DoubtEvent::Assumption, only_in_doubt);
         leads_to(DoubtEvent::CallSettled, only_in_doubt);
     }
 

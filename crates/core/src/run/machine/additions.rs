@@ -17,7 +17,10 @@ impl Run {
             }
             AddedEvent::ReconcileSet { .. } => doubts::allows(self, step, DoubtEvent::ReconcileSet),
             AddedEvent::CallInDoubt { .. } => doubts::allows(self, step, DoubtEvent::CallInDoubt),
-            AddedEvent::LookUpRequested {} => {
+            AddedEvent::ResultAssumed { .. } | AddedEvent::AssumptionRefused { .. } => {
+                doubts::allows(self, step, DoubtEvent::Assumption)
+            }
+            AddedEvent::LookUpRequested { .. } => {
                 doubts::allows(self, step, DoubtEvent::LookUpRequested)
             }
             AddedEvent::LookUpStarted { .. } => {
@@ -68,12 +71,21 @@ impl Run {
             AddedEvent::GroundsNoted(grounds) => self.keep_grounds(step, grounds),
             AddedEvent::EarlierTurnsNamed { runs } => self.fold_earlier_turns_named(runs),
             AddedEvent::TextStopped { text } => self.keep_stopped_text(step, text),
-            AddedEvent::LookUpRequested {} => doubts::fold_look_up_requested(self, step, at),
+            AddedEvent::ResultAssumed { output, comment } => {
+                doubts::fold_result_assumed(self, step, output, comment, record);
+                self.offer_assumed_result(step, at);
+            }
+            AddedEvent::AssumptionRefused { problem } => {
+                doubts::fold_assumption_refused(self, step, problem)
+            }
+            AddedEvent::LookUpRequested { repeat } => {
+                doubts::fold_look_up_requested(self, step, repeat, record)
+            }
             AddedEvent::LookUpStarted { overdue } => {
                 doubts::fold_look_up_started(self, step, overdue, at)
             }
-            AddedEvent::LookUpEnded { problem } => {
-                doubts::fold_look_up_ended(self, step, problem, at)
+            AddedEvent::LookUpEnded { problem, next_at } => {
+                doubts::fold_look_up_ended(self, step, problem, next_at, at)
             }
             AddedEvent::OutcomeAsked {} => doubts::fold_outcome_asked(self, step, at),
             AddedEvent::CallSettled { how, .. } => {

@@ -20,7 +20,7 @@ use std::borrow::Borrow;
 use std::sync::Arc;
 
 use super::check::FoldError;
-use crate::event::{Accepted, Event, JournalEvent, Record};
+use crate::event::{Accepted, AddedEvent, Event, JournalEvent, Record};
 use crate::ids::{PartIndex, RunId};
 use crate::json::Json;
 use crate::plan::Plan;
@@ -110,11 +110,16 @@ impl Run {
     /// Changes the run by a record that fits it. `event` is its event, unpacked.
     fn absorb_unpacked(&mut self, record: &Record, event: JournalEvent<'_>) {
         self.seq = record.seq;
-        // Tracebacks and warnings have limits of their own, so that they cannot push a run over its size limit.
+        // Tracebacks, warnings and look-ups have limits of their own, so that they cannot push a run over its size limit.
         let bytes = if matches!(record.event, Event::ErrorTraced(_)) {
             &mut self.facts.calls.trace_bytes
         } else if matches!(record.event, Event::WarningsGiven { .. }) {
             &mut self.facts.warnings.bytes
+        } else if matches!(
+            event,
+            JournalEvent::Added(AddedEvent::LookUpStarted { .. } | AddedEvent::LookUpEnded { .. })
+        ) {
+            self.facts.calls.doubts.look_up_bytes_mut()
         } else {
             &mut self.facts.bytes
         };

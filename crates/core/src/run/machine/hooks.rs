@@ -106,12 +106,13 @@
 //!
 //! * approvals: `note_terms`
 //! * doubts: `allows`, `fold_call_in_doubt`, `fold_call_settled`, `fold_child_in_doubt`, `fold_child_reconciles`,
-//!   `fold_look_up_ended`, `fold_look_up_requested`, `fold_look_up_started`, `fold_outcome_asked`, `fold_reconcile_set`
+//!   `fold_look_up_ended`, `fold_look_up_requested`, `fold_look_up_started`, `fold_outcome_asked`, `fold_reconcile_set`,
+//!   `fold_assumption_refused`, `fold_result_assumed`
 //! * rewinds: `fold_rewind_cleared`, `fold_run_rewound`
 //! * threads: `fold_earlier_turns_named`, `keep_grounds`, `keep_stopped_text`
 //! * undo: `fold_body_returned`, `fold_clean_up_set`, `fold_run_cleaning_up`, `fold_undo_owed_again`
 //! * waits: `fold_signal_named`, `fold_signal_returned`
-//! * workflow: `fold_call_dropped`, `fold_interruption_allowed`
+//! * workflow: `fold_call_dropped`, `fold_interruption_allowed`, `offer_assumed_result`
 //!
 //! # `graph/grow.rs`: steps are added to a run
 //!

@@ -2,7 +2,8 @@
 //!
 //! A timer is anything that the run would just sit out: a sleep, a wait with a timeout, the pause before another
 //! attempt or iteration, a wait for a thread's messages, or the pause before a call in doubt is looked up. The
-//! timeouts of calls and of the run itself are limits, not timers, and are never skipped.
+//! timeouts of calls and of the run itself are limits, not timers, and are never skipped. Nor are the pauses between
+//! look-ups once a person was asked, since the run then waits for that person.
 
 use super::messages::Rejected;
 use crate::event::Event;
@@ -29,9 +30,9 @@ impl Run {
         });
         let inbox_calls = self.facts.workflows.inbox.waiting_calls();
         let inbox_calls = inbox_calls.filter_map(|step| Some((self.step(step)?.until?, step)));
-        let look_ups = self
-            .calls_in_doubt()
-            .filter(|step| self.look_up_in_progress(*step).is_none());
+        let look_ups = self.calls_in_doubt().filter(|step| {
+            self.look_up_in_progress(*step).is_none() && !self.was_asked_about(*step)
+        });
         let look_ups = look_ups.filter_map(|step| Some((self.step(step)?.until?, step)));
         // Take the earliest. Only look-ups count in every phase, since a failing run still waits for its calls in
         // doubt.

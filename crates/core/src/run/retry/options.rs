@@ -81,6 +81,9 @@ impl Run {
             if let Err(error) = self.check_value("output", output, limits) {
                 return refuse(format!("step {id:?}: {}", error.message));
             }
+            if let Some(misfit) = self.misfit_of_result(step, output) {
+                return refuse(format!("step {id:?}: {misfit}"));
+            }
             let event = Event::StepCompleted {
                 output: output.clone(),
                 duration_us: 0,

@@ -44,8 +44,13 @@ pub(in crate::run) fn may_have_been_made(run: &Run, step: StepIndex) -> bool {
     let settlement = undone.and_then(|call| run.settlement(call));
     let undoes_found_effect = settlement.is_some_and(Settled::had_effect);
     match rewound.extent {
-        // Most likely no run has had this key before, which is worth a look-up but no question to a person.
-        Extent::Resent if !undoes_found_effect => reconcile == Some(Reconcile::LookUp),
+        // Most likely no run has had this key before, which is worth a look-up. Only a call with an undo is worth a
+        // question to a person.
+        Extent::Resent if !undoes_found_effect => match reconcile {
+            Some(Reconcile::LookUp) => true,
+            Some(Reconcile::Ask) => has_undo(run, step),
+            None => false,
+        },
         // The store may have lost nothing, so only the calls that have asked for such care, with `reconcile`, get it.
         Extent::Possible => reconcile.is_some(),
         Extent::Resent | Extent::Certain => reconcile.is_some() || will_be_at_most_once(run, step),
@@ -117,10 +122,25 @@ pub(in crate::run) fn doubt_lost_attempt(
 }
 
 /// Whether a call is in doubt only because its run was submitted with an idempotency key that a lost run may have had.
-/// A look-up that finds nothing is then enough to let the call go on.
+/// A look-up that finds nothing is then enough to let the call go on, unless it [`may_have_been_undone`].
 pub(in crate::run) fn is_precaution(run: &Run, step: StepIndex) -> bool {
     run.doubt(step).is_some_and(|doubt| doubt.is_of_rewind)
         && run.rewound().is_some_and(|it| it.extent == Extent::Resent)
+}
+
+/// Whether a call is in doubt as a precaution, and a lost run may have both made and undone it. A look-up ignores what
+/// was refunded, and the service would ignore a second undo with the reference of the first. So only a person can let
+/// the call go on.
+pub(in crate::run) fn may_have_been_undone(run: &Run, step: StepIndex) -> bool {
+    is_precaution(run, step) && has_undo(run, step)
+}
+
+/// Whether an undo can take a call back: its own, or that of a step in which it is made. An undo itself has none.
+fn has_undo(run: &Run, call: StepIndex) -> bool {
+    let is_undo = |step| run.facts.graph.undone_by(step).is_some();
+    let mut around = (run.outward_steps(call)).flat_map(|step| run.callers(step).chain([step]));
+    !run.outward_steps(call).any(is_undo)
+        && around.any(|step| run.definition(step).is_some_and(|it| it.undo.is_some()))
 }
 
 /// Whether there is a sign that a call in doubt was made under another reference in the lost time, so that a look-up
@@ -132,10 +152,8 @@ pub(in crate::run) fn may_have_other_reference(run: &Run, step: StepIndex) -> bo
     if !doubt.is_of_rewind || rewound.extent == Extent::Resent {
         return false;
     }
-    // The source of a fork has references of its own. And if a person was asked before the mark, a lost answer may have
-    // ordered the call again, which changes its reference.
-    let was_asked = doubt.asked_at.is_some_and(|at| at < rewound.marked_at);
-    rewound.is_forked || was_asked
+    // The source of a fork has references of its own, and so has a call that a person has ordered again.
+    rewound.is_forked || doubt.may_have_been_repeated
 }
 
 /// Folds the verdict that a call in doubt had no effect, so that the call is not checked again. `is_of_rewind` says

@@ -5,13 +5,14 @@
 use std::borrow::Cow;
 
 use serde::Serialize;
+use serde_json::Value;
 
 use super::NO_LABELS;
 use super::step::without_credentials;
 use crate::event::Labels;
 use crate::ids::{Address, Attempt, RunId, StepIndex, ToolName};
 use crate::json::Json;
-use crate::run::{LateResult, OpenWaits, Run};
+use crate::run::{LateResult, OpenWaits, Run, rewinds};
 use crate::time::Timestamp;
 
 /// Why a call is in doubt, and the progress of the look-ups that check whether it took effect.
@@ -28,6 +29,12 @@ pub(super) struct DoubtView<'a> {
     reference: Option<String>,
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     rewound: bool,
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    answered: bool,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    result_schema: Option<&'a Value>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    refused_result: Option<&'a str>,
 }
 
 impl<'a> DoubtView<'a> {
@@ -42,6 +49,9 @@ impl<'a> DoubtView<'a> {
             asked_at: doubt.asked_at,
             rewound: doubt.is_of_rewind,
             reference: run.reference(step),
+            answered: doubt.is_answered(),
+            result_schema: run.result_schema(step),
+            refused_result: doubt.refused_result.as_deref(),
         })
     }
 }
@@ -75,6 +85,10 @@ struct CallView<'a> {
     late_result: Option<&'a LateResult>,
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     rewound: bool,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    result_schema: Option<&'a Value>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    refused_result: Option<&'a str>,
 }
 
 /// The name of what the step calls: as a workflow's function wrote it, or else the name of its tool.
@@ -86,7 +100,11 @@ fn target(run: &Run, step: StepIndex) -> Option<&ToolName> {
 /// What a person is asked about a call in doubt.
 pub(super) fn question_text(run: &Run, step: StepIndex) -> Option<String> {
     let target = target(run, step)?;
-    Some(if run.doubt(step)?.is_of_rewind {
+    Some(if rewinds::may_have_been_undone(run, step) {
+        format!(
+            "Was {target} already called, and perhaps undone, in a run whose records may be lost?"
+        )
+    } else if run.doubt(step)?.is_of_rewind {
         format!("Was {target} already called, in a time whose records may be lost?")
     } else {
         format!("Did the call of {target} take effect?")
@@ -103,7 +121,7 @@ pub fn outcome_question_view(run: &Run, step: StepIndex) -> Option<impl Serializ
         kind: OpenWaits::name(OpenWaits::OUTCOME),
         text: question_text(run, step)?,
         schema: (),
-        since: doubt.asked_at?,
+        since: doubt.open_since()?,
         expires_at: (),
         labels: (run.accepted.as_deref()).map_or(&NO_LABELS, |accepted| &accepted.labels),
         outcome: CallView {
@@ -115,6 +133,8 @@ pub fn outcome_question_view(run: &Run, step: StepIndex) -> Option<impl Serializ
             problem: doubt.problem.as_deref(),
             late_result: late.rfind(|late| late.step == address),
             rewound: doubt.is_of_rewind,
+            result_schema: run.result_schema(step),
+            refused_result: doubt.refused_result.as_deref(),
         },
         step: address,
         warning: run.question_warning(step),

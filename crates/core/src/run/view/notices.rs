@@ -11,7 +11,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use super::doubt::question_text;
-use crate::event::{AddedEvent, Event, Labels, Record, WaitKind};
+use crate::event::{AddedEvent, Event, Labels, Record, Settled, WaitKind};
 use crate::ids::{Round, RunId, StepIndex};
 use crate::limits;
 use crate::notify::{Message, MessageData, OUTCOME_KIND, Topic, type_name};
@@ -38,7 +38,8 @@ impl OpenQuestions {
             .asking
             .keys()
             .copied()
-            .chain(run.outcome_questions());
+            // For subscribers, a question about an outcome is open until its answer has passed its check.
+            .chain(run.calls_in_doubt());
         let open = steps.filter_map(|step| Some((step, question(run, step)?)));
         Self(open.collect())
     }
@@ -141,7 +142,10 @@ fn ends_wait(event: &Event) -> bool {
             | Event::StepCancelled { .. }
             | Event::StepReleased { .. }
             | Event::DivergenceResolved { .. }
-    ) || matches!(event.added_event(), Some(AddedEvent::CallSettled { .. }))
+    ) || matches!(
+        event.added_event(),
+        Some(AddedEvent::CallSettled { .. } | AddedEvent::AssumptionRefused { .. })
+    )
 }
 
 /// The topic of a record, unless it is the end of a wait. A question that was answered in the same turn is not
@@ -297,6 +301,7 @@ impl Notice<'_> {
     fn settlement(&self) -> &'static str {
         match self.record.event.added_event() {
             Some(AddedEvent::CallSettled { how, .. }) => how.as_str(),
+            Some(AddedEvent::AssumptionRefused { .. }) => Settled::Assumed.as_str(),
             _ => "cancelled",
         }
     }

@@ -351,7 +351,7 @@ pub fn waiting_for(run: &Run, step: StepIndex) -> Option<Waiting<'_>> {
     Some(Waiting {
         kind: state.wait_kind()?,
         since: state.attempted_at,
-        until: state.until.or(state.retry_at()),
+        until: end_of_wait(run, step, state),
         gives_up_at: run.gives_up_at(step),
         text: (cause.map(Cow::from)).or_else(|| run.listed_question(step, call.as_deref())),
         tool: run.tool(step),
@@ -364,6 +364,12 @@ pub fn waiting_for(run: &Run, step: StepIndex) -> Option<Waiting<'_>> {
         turn: None,
         turn_waits_for: None,
     })
+}
+
+/// When a wait ends by itself. The question about a call in doubt never does, although its look-ups go on.
+fn end_of_wait(run: &Run, step: StepIndex, state: &StepState) -> Option<Timestamp> {
+    let end = state.until.or(state.retry_at());
+    end.filter(|_| !run.was_asked_about(step))
 }
 
 /// The first open question of a run in any status. A run counts as running as long as its function is in a worker, also
@@ -406,9 +412,9 @@ pub fn run_waits_for(run: &Run, status: RunStatus) -> Option<Waiting<'_>> {
     // suspended function has no kind of wait and is left out, since its calls say what it waits for.
     let waiting = run.steps_that_are(StepStatus::Waiting);
     let waiting = waiting.filter(|(_, state)| state.wait_kind().is_some());
-    let first = waiting.min_by_key(|(_, state): &(StepIndex, &StepState)| {
+    let first = waiting.min_by_key(|(step, state): &(StepIndex, &StepState)| {
         let is_asked = state.question.is_some();
-        let end = state.until.or(state.retry_at());
+        let end = end_of_wait(run, *step, state);
         (!is_asked, end.map_or(i64::MAX, |end| end.0))
     });
     match first {

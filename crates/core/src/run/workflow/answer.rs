@@ -159,7 +159,9 @@ impl Run {
                     if mark.is_some() && call.ended <= entry.after && !call.is_kept {
                         return mark;
                     }
-                    answer.record.extend(mark);
+                    answer
+                        .record
+                        .extend(mark.or_else(|| self.assumed_item(step)));
                     self.item(record, step, call, entry.same.contains(&step))
                 }),
             };

@@ -150,6 +150,10 @@ impl<'l> Deciding<'_, 'l> {
             serving.list_unrecorded(entry.unrecorded.clone());
         }
         self.note_references(entry)?;
+        if !is_cancelled {
+            self.note_result_types(entry)?;
+            self.take_checks(entry)?;
+        }
         // Results count even in a run that is being cancelled, since their calls have had their effects.
         let mut must_replay = false;
         for result in &entry.results {
@@ -419,6 +423,7 @@ impl<'l> Deciding<'_, 'l> {
             let Slot::Call(step) = slot else { return false };
             match record.calls.get(&step).zip(self.run.recorded_call(step)) {
                 _ if self.run.has_returned_signal(step) => false,
+                _ if self.run.assumed_result(step).is_some() => true,
                 Some((state, call)) if state.stage == Stage::Ended => !ahead.contains(&call.id),
                 Some((state, call)) if state.stage == Stage::Ready => !ignored.contains(&call.id),
                 _ => false,

@@ -118,8 +118,12 @@ impl Routing {
             "failed"
         };
         let is_done = |it: &Later| {
-            it.r#type == "call_settled"
-                && (it.data.as_ref()).is_some_and(|data| data.to_value()["how"] == how)
+            let data = || it.data.as_ref().map(Json::to_value).unwrap_or_default();
+            // A repeat is recorded before the look-up that it waits for.
+            it.r#type == "call_settled" && data()["how"] == how
+                || it.r#type == "look_up_requested"
+                    && action == EffectAction::RepeatCalls
+                    && data()["repeat"].is_object()
         };
         if open.is_empty() && !events.iter().any(is_done) {
             let message = format!(

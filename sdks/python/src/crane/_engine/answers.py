@@ -8,7 +8,7 @@ from .._errors import Error
 from .._protocol import replay_worker
 from .._protocol.failures import Failure
 from .._serialization.values import encode
-from . import dispatch, ends, running_steps
+from . import assumptions, dispatch, ends, running_steps
 from .attempt import Attempt
 from .outbox import Entry
 from .record import Item
@@ -132,6 +132,8 @@ def _observe(attempt: Attempt, item: Item) -> None:
         ends.apply(attempt, call, item)
     elif "seq" in item or (item.get("again") and not call.form.is_local):
         dispatch.resend(attempt, call)
+    else:
+        assumptions.check(attempt, call)
 
 
 def _starts_over(execution: "Execution", answer: dict[str, Any], wants_replay: bool) -> bool:

@@ -12,7 +12,7 @@ import weakref
 from typing import TYPE_CHECKING
 
 from .._errors import Permanent
-from . import arrivals, drops, ends, origins
+from . import arrivals, assumptions, drops, ends, origins
 from .call import Call
 from .scope import Abandoned
 from .signal_gate import SignalGate
@@ -56,6 +56,8 @@ def make(attempt: "Attempt", call: Call, is_last: bool = False) -> bool:
             origins.note(attempt, call, origin)
     if record.older and not scope.id:
         record.made += 1
+    if call.form.may_be_assumed:
+        assumptions.name_type(attempt, call)
     if call.form.may_wait:
         Times.of(scope).wait(call, id)
         if call.form.is_signal and attempt.has_drops:
@@ -144,6 +146,7 @@ def _claim(attempt: "Attempt", call: Call, id: str) -> bool:
         ends.apply(attempt, call, item)
     else:
         call.is_sent = True
+        assumptions.check(attempt, call)
         if id in attempt.outbox.cancels:
             del attempt.outbox.cancels[id]
         if call.scope.is_closed:

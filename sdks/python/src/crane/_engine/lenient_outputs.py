@@ -143,6 +143,10 @@ class OfStep(Lenient):
         except Exception as error:
             raise TypeError(f"the recorded output of {self.what} cannot be built again: {error}") from error
 
+    def misfit(self, data: bytes) -> str | None:
+        # A person may copy a late result, which the step itself has packed.
+        return None if data.startswith(_PACKED) else super().misfit(data)
+
     def found(self, value: object, may_pack: bool) -> bytes:
         """Like `keep`, for what a look-up has found. That proves an effect, so it raises for all that does not fit."""
         if self._output:

@@ -176,6 +176,8 @@ class Form:
         self.may_ask = kind == "workflow" or (self.is_wait and target in ("approval", "ask"))
         self.has_steps = kind in ("workflow", "plan")
         self.reconciles = "reconcile" in given
+        self.may_be_assumed = self.reconciles
+        """Whether a person may have to give the result of a call. For a tool, that is set by whoever knows the tool."""
         if self.reconciles:
             given |= reconciling(given, self.what)
         self.is_once = given.get("idempotent") is False

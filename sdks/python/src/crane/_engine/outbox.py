@@ -76,6 +76,10 @@ class Outbox:
         self.values: list[bytes] = []
         self.remembered: list[bytes] = []
         """Values of the SDK's own, which are stored with the next call."""
+        self.result_types: list[bytes] = []
+        self.typed: set[str] = set()
+        """The targets whose `result_types` are or were in the outbox."""
+        self.checked: list[bytes] = []
         self.cancels: dict[str, None] = {}
         self.drops: dict[str, None] = {}
         self.referenced: dict[str, None] = {}
@@ -117,7 +121,7 @@ class Outbox:
         """Whether an entry would have nothing to say or to ask."""
         if self.results or self.values or self.cancels or self.suspends or self.wants_news or self.notes:
             return False
-        if self.drops or (self.warnings and self.warnings.waiting):
+        if self.drops or self.checked or (self.warnings and self.warnings.waiting):
             return False
         if self.gate and self.gate.is_owed and not self.calls and self.gate.is_blocked:
             return False
@@ -135,6 +139,8 @@ class Outbox:
         if self.drops or self.referenced or (self.gate and self.gate.concerns_entries):
             return self._take_any(is_reading, overdue)
         if len(calls) != 1 or len(results) > 1:
+            return self._take_any(is_reading, overdue)
+        if self.result_types or self.checked:
             return self._take_any(is_reading, overdue)
         # The usual entry has one call, the result before it, and nothing for the guard.
         (call,) = calls
@@ -184,6 +190,12 @@ class Outbox:
             parts.append(b'"overdue":' + encode(overdue))
         if self.warnings and self.warnings.waiting:
             parts.append(b'"warnings":' + self.warnings.take())
+        if self.result_types:
+            parts.append(b'"result_types":[%b]' % b",".join(self.result_types))
+            self.result_types = []
+        if self.checked:
+            parts.append(b'"checked":[%b]' % b",".join(self.checked))
+            self.checked = []
         if self.notes and not is_reading:
             self._fill_with_notes(entry, parts)
         elif not is_reading:

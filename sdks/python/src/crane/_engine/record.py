@@ -4,7 +4,7 @@ from collections import deque
 from collections.abc import Iterator
 from typing import Any
 
-from .._compat import recorded_input, returned_signal, start_facts
+from .._compat import assumed_result, recorded_input, returned_signal, start_facts
 from .call import Call
 
 Item = dict[str, Any]
@@ -28,6 +28,8 @@ class Record:
         """By the id of a call: the value that has come for its next start, with any recorded `input`."""
         self.returned: dict[str, float] = {}
         """By the id of a wait: the `seq` of an end whose signal has gone back, and which so must not be read."""
+        self.assumed: dict[str, dict[str, Any]] = {}
+        """By the id of a call in doubt: the result that a person has assumed, until it is checked."""
         self.due: set[str] = set()
         """The steps that were ready when the attempt began, as lost ones are. A transaction leaves when it runs."""
         self.claims = 0
@@ -80,6 +82,8 @@ class Record:
                 del self.values[id]
             elif returned := returned_signal(item):
                 self.returned[returned[0]] = returned[1]
+            elif assumed := assumed_result(item):
+                self.assumed[assumed[0]] = assumed[1]
             return
         if parent := item.get("parent"):
             self.inside.setdefault(parent, {})[id] = item

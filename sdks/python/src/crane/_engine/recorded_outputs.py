@@ -25,9 +25,10 @@ _DECLARE = "return plain JSON, or declare a return type that describes it, such 
 
 
 class Unfit(TypeError):
-    """A recorded output does not fit its type. `advice` says so without the value."""
+    """A recorded output does not fit its type. `advice` says so without the value, and `problems` only says where."""
 
     advice = ""
+    problems = ""
 
 
 class Returns:
@@ -67,6 +68,18 @@ class Returns:
         """Builds the value from a recorded output. Raises `TypeError` if it does not fit the type."""
         return self._build(data, is_validated=False)
 
+    def schema(self) -> dict[str, Any] | None:
+        """The JSON Schema of the outputs that `read` takes; `None` if no type is declared."""
+        return self._output and self._output.accepted
+
+    def misfit(self, data: bytes) -> str | None:
+        """Why `read` would refuse this output, if it would."""
+        try:
+            self.read(data)
+        except Exception as error:
+            return getattr(error, "problems", None) or f"{type(error).__name__}: {error}"
+        return None
+
     def _build(self, data: bytes, is_validated: bool) -> Any:
         if not (output := self._output):
             return from_json(data)
@@ -90,6 +103,7 @@ class Returns:
             f"It was recorded as {shown}; change the type, or what is returned"
         )
         problem = re.sub(r"\[\d+\]", "[]", problems[0])
+        vars(failure)["problems"] = "; ".join(problems)
         vars(failure)["advice"] = (
             f"does not fit its declared type ({problem}), so its caller gets plain JSON; "
             "change the type, or what is returned"

@@ -52,6 +52,14 @@ class Output:
             return self.adapter.json_schema(mode="serialization") or None
         return None
 
+    @functools.cached_property
+    def accepted(self) -> dict[str, Any] | None:
+        """The JSON Schema of what the reader takes. A type that has none gets one that only names it."""
+        try:
+            return self.adapter.json_schema(mode="validation") or None
+        except Exception:
+            return {"title": self.adapter.validator.title}
+
     def fitted(self, value: object) -> object:
         """Returns the value with the declared classes and containers in place of others.
 

@@ -28,6 +28,7 @@ class Remote:
 
     def __init__(self, kind: Kind, tool: "Tool[..., Any]", options: Mapping[str, Any]) -> None:
         self.form = Form(kind, tool.name, options, is_guarded=bool(tool.settings.get("approve")))
+        self.form.may_be_assumed = bool(tool.declaration.get("reconcile"))
         is_once = tool.declaration.get("idempotent") is False and options.get("delivery") != "at_least_once"
         if is_once and options.get("interruptible"):
             raise refuse_interruption(self.form.what)
@@ -77,6 +78,8 @@ def named(
     """A call of a tool, a workflow or a plan by its name. A replay finds it by `compared`, or else by its input."""
     check(options, CallOptions, f'the call of {kind} "{target}"')
     form = Form(kind, target, merged({}, options))
+    # Only the node knows whether a worker's tool has `reconcile`.
+    form.may_be_assumed = kind == "tool" and target not in ("llm", "agent")
     form.serve_undo(scope)
     input = {} if input is None else input
     try:

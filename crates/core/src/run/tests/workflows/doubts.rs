@@ -1,6 +1,9 @@
 //! Calls with `reconcile`: what puts them in doubt, what settles them, and their references.
 
+mod assumptions;
 mod children;
+mod lasting;
+mod repeats;
 mod rewinds;
 
 use std::sync::atomic::{AtomicBool, Ordering};

@@ -165,6 +165,13 @@ impl Run {
         }
     }
 
+    /// Tells the function of a call in doubt that it has an assumed result to check.
+    pub(in crate::run) fn offer_assumed_result(&mut self, call: StepIndex, at: Timestamp) {
+        if let Some(workflow) = self.parent_of(call) {
+            self.announce(workflow, call, Stage::Open, at);
+        }
+    }
+
     /// Updates the stages of all calls in all records, after a retry has reopened their steps.
     pub(in crate::run) fn restage_all(&mut self, at: Timestamp) {
         for (workflow, step) in self.all_calls() {
@@ -309,7 +316,8 @@ impl Run {
         self.wake(workflow, step, stage, at);
     }
 
-    /// Starts the next attempt of a suspended function if one of its calls has ended, or a local call can start.
+    /// Starts the next attempt of a suspended function if one of its calls has ended or has a result to check, or a
+    /// local call can start.
     fn wake(&mut self, workflow: StepIndex, step: StepIndex, stage: Stage, at: Timestamp) {
         let code = self
             .record(workflow)
@@ -325,7 +333,9 @@ impl Run {
             found.is_some_and(|(record, call)| !record.ignored.contains(&call.id))
         };
         if let Some(code) = code.filter(is_suspended)
-            && (stage == Stage::Ended || stage == Stage::Ready && is_awaited())
+            && (stage == Stage::Ended
+                || stage == Stage::Ready && is_awaited()
+                || self.assumed_result(step).is_some())
         {
             self.move_step(code, at, |run| run.resume_code(code));
         }

@@ -13,7 +13,7 @@ use crate::event::{Note, StoredNote};
 use crate::ids::{Seq, StepIndex};
 use crate::json::Json;
 use crate::run::state::workflows::{CallState, DrawnValue, ReferenceUse, Slot, Stage, Workflow};
-use crate::run::{Run, StepStatus};
+use crate::run::{Run, StepStatus, doubts};
 use crate::time::Timestamp;
 use crate::workflow::ValueId;
 
@@ -139,6 +139,9 @@ impl Run {
                 record.unread_signals.extend(unread);
                 read.iter()
                     .for_each(|wait| _ = record.unread_signals.remove(wait));
+            }
+            Note::Returns { target, schema } => {
+                doubts::fold_result_type(self, workflow, target, schema)
             }
             Note::SignalArrived => self.note_arrival(workflow, self.seq),
             Note::CalledBy(caller) => {

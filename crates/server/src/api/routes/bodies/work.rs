@@ -77,7 +77,7 @@ pub(super) struct DescribedEntry {
     #[schema(inline)]
     released: crane_api_types::WorkflowEntry,
     /// 3 if the new calls of this entry can be dropped, and the function says when it is `blocked`. Send it and the next
-    /// four members only if the task accepts `drop`.
+    /// six members only if the task accepts `drop`.
     #[schema(required = false)]
     rules: u8,
     /// Calls that their callers have cancelled, so that whatever runs under them stops. Decided before `cancel`.
@@ -95,6 +95,13 @@ pub(super) struct DescribedEntry {
     /// before its next attempt.
     #[schema(required = false)]
     if_cancelled: Vec<crane_api_types::NewWarning>,
+    /// The types that the function expects of calls with `reconcile`. It promises to check the results that people assume
+    /// for them.
+    #[schema(required = false)]
+    result_types: Vec<ResultType>,
+    /// Whether the assumed results in the record fit those types.
+    #[schema(required = false)]
+    checked: Vec<CheckedResult>,
     /// Local calls whose own code has read its `reference` since the last entry. Send it only if the task accepts
     /// `referenced`.
     #[schema(required = false)]
@@ -113,6 +120,31 @@ pub(super) struct DescribedCallResult {
     /// if the task accepts `referenced`.
     #[schema(required = false)]
     stopped: bool,
+}
+
+/// The type that a function expects of the results of a step or a tool.
+#[derive(Serialize, ToSchema)]
+#[allow(dead_code, reason = "read by the derive alone")]
+struct ResultType {
+    /// The name of the step or tool.
+    target: String,
+    /// Whether it is a tool.
+    #[schema(required = false)]
+    tool: bool,
+    /// The type as a JSON Schema.
+    schema: serde_json::Value,
+}
+
+/// What a function has found out about a result that a person has assumed.
+#[derive(Serialize, ToSchema)]
+#[allow(dead_code, reason = "read by the derive alone")]
+struct CheckedResult {
+    /// The id of the call.
+    id: String,
+    /// The `seq` that has come with the result.
+    seq: u64,
+    /// Why the result does not fit. Leave it out if it does.
+    problem: Option<String>,
 }
 
 /// Why a recorded call has failed.

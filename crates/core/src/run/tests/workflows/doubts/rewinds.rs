@@ -7,7 +7,7 @@ const HOUR: u64 = 3_600;
 
 impl Flow {
     /// The run is loaded from a store that has lost the last hour.
-    fn rewind(&mut self, extent: Extent) -> Rewinds {
+    pub(super) fn rewind(&mut self, extent: Extent) -> Rewinds {
         let mut marks = Rewinds::default();
         self.bench.now = self.bench.now.after(Duration::from_secs(HOUR));
         marks.mark(self.bench.now, extent, "a test");
@@ -19,7 +19,7 @@ impl Flow {
         marks
     }
 
-    fn makes(&mut self, call: Value) -> bool {
+    pub(super) fn makes(&mut self, call: Value) -> bool {
         !self.say(json!({"calls": [call]}))["start"].is_null()
     }
 
@@ -97,6 +97,46 @@ fn only_a_run_that_was_sent_again_goes_on_if_its_look_up_finds_nothing() {
         flow.finds(json!({"nothing": ""}));
         assert_eq!(flow.makes(pay("look_up")), extent == Extent::Resent);
     }
+}
+
+#[test]
+fn a_run_that_was_sent_again_asks_before_a_call_with_an_undo_unless_it_finds_it() {
+    for (how, finding) in [
+        ("look_up", Some("nothing")),
+        ("look_up", Some("no_effect")),
+        ("ask", None),
+    ] {
+        let (mut flow, call) = (Flow::new(), undoable(pay(how)));
+        let look = |flow: &mut Flow| {
+            finding
+                .into_iter()
+                .for_each(|it| flow.finds(json!({ it: "" })))
+        };
+        flow.rewind(Extent::Resent);
+        assert!(!flow.makes(call.clone()));
+        look(&mut flow);
+        assert!(flow.is_asked());
+        flow.turn([Input::Signal(Box::new(Signal::clear_rewind(None)))]);
+        flow.pass(HOUR);
+        look(&mut flow);
+        assert!(flow.is_asked() && !flow.makes(call.clone()));
+        flow.turn([answer(PAY, json!({"outcome": "repeat"}))]);
+        look(&mut flow);
+        assert!(flow.makes(call));
+    }
+    let mut flow = Flow::new();
+    flow.rewind(Extent::Resent);
+    assert!(!flow.makes(undoable(pay("look_up"))));
+    flow.finds(json!({"found": 7}));
+    assert_eq!(flow.item("p")["output"], 7);
+}
+
+#[test]
+fn the_undo_of_a_step_around_a_call_makes_such_a_run_ask_too() {
+    let mut flow = Flow::new();
+    flow.rewind(Extent::Resent);
+    assert!(flow.makes(undoable(local("b", "book"))));
+    assert!(!flow.makes(member(pay("ask"), "parent", "b")) && flow.is_asked());
 }
 
 #[test]
@@ -206,6 +246,10 @@ fn an_undo_is_in_doubt_even_if_its_call_had_no_effect_unless_the_run_is_new() {
                 flow.finds(json!({"found": 1}));
             } else {
                 flow.finds(json!({"no_effect": ""}));
+                if extent == Extent::Resent {
+                    flow.turn([answer(PAY, json!({"outcome": "repeat"}))]);
+                    flow.finds(json!({"no_effect": ""}));
+                }
                 assert!(flow.makes(call));
                 flow.say(json!({"results": [{"id": "p", "attempt": 2, "output": 1}]}));
             }
