@@ -160,6 +160,12 @@ pub(super) fn sentence(
             "its child run has ended with a call in doubt, so the undos are kept back".to_owned()
         }
         AddedEvent::CallDropped {} => format!("{} by its caller", paint.warn("dropped")),
+        AddedEvent::CallJoined { earlier, .. } => {
+            format!("takes the outcome of {earlier}, which was dropped")
+        }
+        AddedEvent::CallDeferred { earlier, .. } => {
+            format!("waits for {earlier}, which is in doubt")
+        }
         AddedEvent::SignalReturned {} => {
             "its signal was not read, and is kept for another wait".to_owned()
         }

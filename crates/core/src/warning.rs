@@ -81,6 +81,8 @@ pub enum WarningKind {
     OverBudget,
     /// A cancel or a timeout has skipped a call in the clean-up code of a function.
     SkippedCleanUp,
+    /// A call is not made, but takes the outcome of an equal one that was dropped.
+    JoinedCall,
 }
 
 impl WarningKind {

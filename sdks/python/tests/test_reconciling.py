@@ -151,6 +151,27 @@ def test_warns_of_an_abandoned_effect(office: Office, payer: str):
     assert office.warnings(run) == ["abandoned_effect"] * (payer != "keyed")
 
 
+@pytest.mark.parametrize("payer", ["async", "tool", "once"])
+def test_a_loop_that_gives_up_twice_pays_once(office: Office, payer: str):
+    async def program() -> int:
+        ctx = crane.current()
+        for _ in range(2):
+            payment = asyncio.ensure_future(ctx.call(office.payers[payer], 7))
+            await ctx.approve("Give up?")
+            payment.cancel()
+            await asyncio.wait([payment])
+        return (await ctx.call(office.payers[payer], 7)).id
+
+    office.bank.answers = [office.bank.slowly]
+    run = office.start(program)
+    eventually(lambda: office.bank.paid)
+    for joins in (1, 2):
+        office.server.approve(run)
+        eventually(lambda n=joins: sum(one.count for one in run.get().warnings or ()) == n)
+    office.bank.gate.set()
+    assert (run.result(), len(office.bank.paid), office.warnings(run)) == (99, 1, ["joined_call"])
+
+
 @pytest.mark.parametrize("ticks", [0, 1, 3])
 def test_records_an_abandoned_effect_that_ends_with_the_last_step(office: Office, ticks: int):
     async def program() -> None:

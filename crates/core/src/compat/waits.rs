@@ -7,11 +7,14 @@
 use crate::event::WaitKind;
 use crate::run::{StepState, StepWait, WaitReason};
 
+const FOR_EQUAL_CALL: StepWait = StepWait::Planned(WaitKind::Child);
+
 impl WaitReason {
     #[inline]
     fn from_released(wait: StepWait) -> Self {
         match wait {
             StepWait::Planned(WaitKind::IN_DOUBT) => Self::InDoubt,
+            FOR_EQUAL_CALL => Self::EqualCall,
             StepWait::Planned(kind) => Self::Planned(kind),
             StepWait::Held(hold) => Self::Held(hold),
             StepWait::Worker(kind) => Self::Worker(kind),
@@ -40,6 +43,7 @@ impl WaitReason {
     fn to_released(self) -> StepWait {
         match self {
             Self::InDoubt => StepWait::Planned(WaitKind::IN_DOUBT),
+            Self::EqualCall => FOR_EQUAL_CALL,
             Self::Planned(kind) => StepWait::Planned(kind),
             Self::Held(hold) => StepWait::Held(hold),
             Self::Worker(kind) => StepWait::Worker(kind),
@@ -121,6 +125,7 @@ mod tests {
             WaitReason::Child,
             WaitReason::Suspended,
             WaitReason::InDoubt,
+            WaitReason::EqualCall,
             WaitReason::Observed {
                 kind: WaitKind::AllBusy,
                 is_in_tool_queue: true,

@@ -19,7 +19,7 @@ use super::accepted::RequestHash;
 use super::reconcile::{Reconcile, RepeatOrder, Settled};
 use super::rewind::Rewound;
 use crate::approvers::People;
-use crate::ids::RunId;
+use crate::ids::{Address, RunId};
 use crate::json::Json;
 use crate::model::Grounds;
 use crate::time::Timestamp;
@@ -109,6 +109,22 @@ pub enum AddedEvent {
     },
     /// The function cancelled this call after it had begun. Waits under it end, and nothing begins there any more.
     CallDropped {},
+    /// The call is not made, but takes the outcome of an equal call that was dropped.
+    CallJoined {
+        /// That call.
+        earlier: Address,
+        /// The approval that it needs if it has to be made after all.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        approve: Option<Arc<ApprovalTerms>>,
+    },
+    /// The call does not begin until an equal call, which is in doubt, is settled.
+    CallDeferred {
+        /// That call.
+        earlier: Address,
+        /// The approval that it needs then.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        approve: Option<Arc<ApprovalTerms>>,
+    },
     /// The call has the option `interruptible`, so a drop or a stop of its workflow ends its running attempt.
     InterruptionAllowed {},
     /// The function did not read the signal that ended this wait, so the signal is kept for another one.

@@ -38,6 +38,8 @@ impl AddedEvent {
             | Self::ChildReconciles {}
             | Self::ChildInDoubt {}
             | Self::CallDropped {}
+            | Self::CallJoined { .. }
+            | Self::CallDeferred { .. }
             | Self::InterruptionAllowed {}
             | Self::SignalReturned {}
             | Self::SignalNamed { .. }

@@ -4,6 +4,7 @@ pub(super) mod bodies;
 pub(super) mod children;
 mod decisions;
 pub(super) mod drops;
+pub(super) mod equal_calls;
 pub(super) mod facts;
 pub(super) mod kind;
 pub(super) mod ledger;

@@ -6,7 +6,9 @@ mod abort;
 mod agents;
 mod answers;
 mod approvers;
+mod bank;
 mod children;
+mod effects;
 mod ending;
 mod failures;
 mod fold;
@@ -207,6 +209,7 @@ impl Bench {
         assert_eq!(self.replayed(), self.run, "replay gives the live state");
         if turn.effects.contains(&Effect::Close) {
             self.check_trace();
+            self.check_effects();
         }
         (turn, answers)
     }

@@ -14,6 +14,7 @@
 //! ```text
 //!   entry ──> results, values, cancels ──> guard ──> calls ──> suspension or end        entry, guard, calls
 //!                                            └─ diverges ──> held for a person
+//!   a call that equals an earlier one ──> it joins that, waits for it, or warns         equal_calls
 //!   a cancel or a drop ──> what is under the call stops, an unread signal goes back     drops, signals
 //!   a result ──> what its call has changed in its arguments                             changes
 //!   a step reads its reference ──> a note, or the step is stopped there                 references
@@ -35,6 +36,7 @@ mod changes;
 pub(super) mod driver;
 mod drops;
 mod entry;
+mod equal_calls;
 mod fold;
 mod form;
 mod guard;

@@ -36,6 +36,8 @@ export const KINDS = [
   'model_failed',
   'answer_cut',
   'over_budget',
+  'skipped_clean_up',
+  'joined_call',
 ] as const
 
 /** The kind of a warning of a run. */

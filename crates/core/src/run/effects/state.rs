@@ -57,10 +57,11 @@ impl EffectState {
 
 impl Run {
     /// What has become of a call or an undo. A step that is no call, such as a wait or a group, has no effect of its
-    /// own, and so never begins.
+    /// own, and so never begins. Nor does a call that has joined another.
     #[doc(hidden)]
     pub fn effect_state(&self, step: StepIndex) -> EffectState {
-        let is_call = self.definition(step).is_some_and(Step::is_call);
+        let is_call =
+            self.definition(step).is_some_and(Step::is_call) && self.joined_call(step).is_none();
         let Some(state) = self.step(step).filter(|_| is_call) else {
             return EffectState::NotBegun;
         };

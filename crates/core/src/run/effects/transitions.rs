@@ -28,8 +28,14 @@ pub(in crate::run) enum Change {
     Contradict,
     /// Its undo, or that of a step around it, completes.
     Undo,
-    /// It is to be made again: as another attempt after a settlement, or in a retry of its run.
-    Repeat,
+    /// It is settled as not done, and another attempt follows.
+    TryAgain,
+    /// A retry of its run lets it start over.
+    Reopen,
+    /// It fails or is cancelled before an attempt begins.
+    Refuse,
+    /// It completes without an attempt, with the result from a fork's source or one that a retry assumes.
+    Inherit,
 }
 
 impl EffectState {
@@ -37,14 +43,16 @@ impl EffectState {
     /// wait, and the call goes on.
     pub(in crate::run) fn after(self, change: Change) -> Option<Self> {
         use Change::{
-            Begin, Contradict, CutOff, Decline, Doubt, Raise, Repeat, Return, SettleAsDone,
-            SettleAsNotDone, Undo,
+            Begin, Contradict, CutOff, Decline, Doubt, Inherit, Raise, Refuse, Reopen, Return,
+            SettleAsDone, SettleAsNotDone, TryAgain, Undo,
         };
         use Doubted::{Contradicted, Open, Raised, Unanswered};
         use EffectState::{Done, InDoubt, NotBegun, NotDone, Running, Undone};
 
         Some(match (self, change) {
             (NotBegun, Begin) => Running,
+            (NotBegun, Refuse) => NotDone,
+            (NotBegun, Inherit) => Done,
 
             (Running, Return) => Done,
             (Running, Decline) => NotDone,
@@ -54,11 +62,12 @@ impl EffectState {
 
             (InDoubt(_), SettleAsDone) => Done,
             (InDoubt(_), SettleAsNotDone) => NotDone,
+            (InDoubt(Open), TryAgain) => Running,
             (NotDone, Contradict) => InDoubt(Contradicted),
 
             (Done | InDoubt(Unanswered | Contradicted), Undo) => Undone,
             // A call that stays open is settled first.
-            (Done | NotDone | Undone | InDoubt(Unanswered | Raised | Contradicted), Repeat) => {
+            (Done | NotDone | Undone | InDoubt(Unanswered | Raised | Contradicted), Reopen) => {
                 NotBegun
             }
 

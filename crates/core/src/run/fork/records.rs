@@ -28,6 +28,7 @@ use crate::event::{
 use crate::ids::{Attempt, Seq, StepIndex, ToolName};
 use crate::json::Json;
 use crate::run::machine::context::Context;
+use crate::run::state::equal_calls::Follows;
 use crate::run::state::workflows::{Changes, DrawnValue, Stage, Workflow};
 use crate::run::{Run, StepStatus};
 
@@ -117,7 +118,8 @@ impl Run {
     /// not undone in a child run, or a failure that the function has handled. Other failed calls are made again.
     pub(super) fn is_inherited(&self, step: StepIndex) -> bool {
         let has_completed = self.status_of(step) == Some(StepStatus::Completed)
-            && !self.facts.children.has_undone_itself(step);
+            && !self.facts.children.has_undone_itself(step)
+            && !self.follows_as(step, Follows::HadJoined);
         self.call_state(step).is_some() && (has_completed || self.is_failure_handled(step))
     }
 

@@ -254,6 +254,7 @@ impl Run {
             ) => false,
             // A failure elsewhere waits for a call in doubt, as it does for a running call.
             _ if state.is_in_doubt() => self.phase == Phase::Cancelling,
+            _ if self.waits_for_equal_call(step) => is_stopped || self.has_awaited_equal_call(step),
             // A call starts from the ready queue or from its timer, and not from here. It moves on here only to be
             // ended, as when its part is stopped while it waits for another attempt.
             (Action::Call(_), StepStatus::Waiting) => is_stopped,

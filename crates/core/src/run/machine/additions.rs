@@ -4,6 +4,7 @@
 use crate::event::{AddedEvent, Record};
 use crate::ids::StepIndex;
 use crate::run::doubts::{self, DoubtEvent};
+use crate::run::state::equal_calls::Follows;
 use crate::run::{Run, StepStatus, rewinds};
 
 impl Run {
@@ -35,6 +36,9 @@ impl Run {
             AddedEvent::ChildInDoubt {} => doubts::allows(self, step, DoubtEvent::ChildInDoubt),
             AddedEvent::CallDropped {} | AddedEvent::InterruptionAllowed {} => {
                 step.is_some_and(|step| self.call_state(step).is_some())
+            }
+            AddedEvent::CallJoined { earlier, .. } | AddedEvent::CallDeferred { earlier, .. } => {
+                status == Some(StepStatus::Pending) && self.find(earlier.as_str()).is_some()
             }
             AddedEvent::SignalReturned {} => step.is_some_and(|step| self.may_return_signal(step)),
             AddedEvent::CleanUpSet {} => status == Some(StepStatus::Pending),
@@ -107,6 +111,12 @@ impl Run {
                 self.facts.origin.request_hash = hash.map(Box::new)
             }
             AddedEvent::CallDropped {} => self.fold_call_dropped(step),
+            AddedEvent::CallJoined { earlier, approve } => {
+                self.fold_call_follows(step, Follows::Joins, &earlier, approve, at)
+            }
+            AddedEvent::CallDeferred { earlier, approve } => {
+                self.fold_call_follows(step, Follows::Defers, &earlier, approve, at)
+            }
             AddedEvent::InterruptionAllowed {} => self.fold_interruption_allowed(step),
             AddedEvent::SignalReturned {} => self.fold_signal_returned(step),
             AddedEvent::ChildReconciles {} => doubts::fold_child_reconciles(self, step),

@@ -63,6 +63,8 @@ impl Run {
         // The step was held back before its start, as for an approval, and a person has answered.
         if let Some(hold) = self.hold(step) {
             return self.follow_hold(cx, step, hold);
+        } else if self.waits_for_equal_call(step) {
+            return self.end_wait_for_equal_call(cx, step);
         }
         match (&definition.action, state.status) {
             (Action::Call(_), _) => {}

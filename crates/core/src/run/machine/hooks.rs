@@ -50,6 +50,7 @@
 //! * fork: `inherit_next`, `replay_wait`, `try_keep`
 //! * threads: `begin_inbox`
 //! * waits: `answered`
+//! * workflow: `end_wait_for_equal_call`
 //!
 //! # `machine/report.rs`: an attempt has ended
 //!
@@ -112,7 +113,7 @@
 //! * threads: `fold_earlier_turns_named`, `keep_grounds`, `keep_stopped_text`
 //! * undo: `fold_body_returned`, `fold_clean_up_set`, `fold_run_cleaning_up`, `fold_undo_owed_again`
 //! * waits: `fold_signal_named`, `fold_signal_returned`
-//! * workflow: `fold_call_dropped`, `fold_interruption_allowed`, `offer_assumed_result`
+//! * workflow: `fold_call_dropped`, `fold_call_follows`, `fold_interruption_allowed`, `offer_assumed_result`
 //!
 //! # `graph/grow.rs`: steps are added to a run
 //!

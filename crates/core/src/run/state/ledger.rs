@@ -304,6 +304,7 @@ impl Run {
             _ if self.is_undoing() || !self.executor(step).is_charged() => false,
             Some(StepStatus::Waiting) if self.definition(step).is_some_and(Step::is_child) => false,
             Some(StepStatus::Waiting) if self.steps[step.position()].is_in_doubt() => false,
+            Some(StepStatus::Waiting) if self.waits_for_equal_call(step) => false,
             // A group takes time only through the steps inside it, which may all be waiting for a person.
             Some(StepStatus::Running) => !self.facts.groups.contains_key(&step),
             // A sleep, a backoff or a wait for a signal counts. A wait for a person or for room in a budget does not.

@@ -72,10 +72,13 @@ impl Run {
     pub fn error_detail(&self, step: StepIndex) -> Option<&ErrorDetail> {
         let has_failed = |step: &StepIndex| self.status_of(*step) == Some(StepStatus::Failed);
         // A workflow raises nothing itself, so its exception is looked up under its function. A workflow can also fail
-        // while its function has not, as by a timeout, and then has no exception.
-        let raiser = Some(step)
-            .filter(has_failed)
-            .map(|step| self.code_of(step).unwrap_or(step));
+        // while its function has not, as by a timeout, and then has no exception. A call that has joined another has
+        // the exception of that one.
+        let raiser = Some(step).filter(has_failed).map(|step| {
+            self.code_of(step)
+                .or(self.joined_call(step))
+                .unwrap_or(step)
+        });
         self.facts
             .workflows
             .details

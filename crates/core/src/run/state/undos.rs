@@ -293,7 +293,7 @@ impl Run {
         });
         owed.map(|(step, _)| step)
             .chain(&self.facts.undos.undone)
-            .copied()
+            .flat_map(|step| self.joiners(*step).chain([*step]))
             .chain(self.facts.children.asked_to_undo())
     }
 
@@ -303,8 +303,11 @@ impl Run {
     }
 
     /// Enters a step that has had its effect, or may have had it, as one to undo. It does nothing for a step without an
-    /// `undo`, or in a replay, which has no effects.
+    /// `undo`, for a call that has joined another, or in a replay, which has no effects.
     pub(in crate::run) fn owe_undo(&mut self, step: StepIndex) {
+        if self.joined_call(step).is_some() {
+            return;
+        }
         let Some((definition, state)) = self
             .definition(step)
             // A step that a fork reused had its effect in the source run, so the fork does not undo it.

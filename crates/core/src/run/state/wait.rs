@@ -44,6 +44,8 @@ pub(crate) enum WaitReason {
     Suspended,
     /// It is a call whose last attempt may have had its effect, and waits until that is settled.
     InDoubt,
+    /// It is a function's call that has not begun, and waits for the outcome of an equal call.
+    EqualCall,
     /// The tool has not taken its running attempt yet, which a reader shows as a wait. The fold never sets this.
     Observed {
         /// The reason.
@@ -138,7 +140,7 @@ impl StepState {
                 .unwrap_or(WaitKind::Retry),
             WaitReason::NextTurn => WaitKind::Retry,
             WaitReason::Child => WaitKind::Child,
-            WaitReason::InDoubt => WaitKind::IN_DOUBT,
+            WaitReason::InDoubt | WaitReason::EqualCall => WaitKind::IN_DOUBT,
             // A suspended function only waits for its calls, and those show their own reasons.
             WaitReason::Suspended => return None,
         })

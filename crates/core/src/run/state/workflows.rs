@@ -15,6 +15,7 @@ use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet};
 use std::sync::Arc;
 
 use super::drops::{Blocked, Cancelling, LatestSignal};
+use super::equal_calls::EqualCalls;
 use super::proxy::Proxy;
 use super::skipped::IfCancelled;
 use super::storage::Unused;
@@ -89,6 +90,7 @@ pub(in crate::run) struct Workflow {
     pub(in crate::run) orphans: BTreeMap<StepIndex, bool>,
     /// The calls with an unknown outcome, by their target.
     pub(in crate::run) unknown: BTreeSet<(ToolName, StepIndex)>,
+    pub(in crate::run) equal_calls: EqualCalls,
     /// The ids of the local calls that do not wake the suspended function by becoming ready: those that it had not
     /// reached, and those that only wait for a call of their own.
     pub(in crate::run) ignored: HashSet<Arc<str>>,

@@ -12,6 +12,7 @@ mod client;
 mod doubts;
 mod drops;
 mod earlier_turns;
+mod equal_calls;
 mod faults;
 mod forks;
 mod function;
@@ -246,6 +247,7 @@ impl Flow {
         assert_eq!(run.facts.workflows.running, 0);
         assert_eq!(self.bench.replayed(), *run);
         self.bench.check_trace();
+        self.bench.check_effects();
         let mut plan = Plan::without_forms(run.plan.as_ref().unwrap()).clone();
         let (mut graph, mut reader) = (Arc::new(Graph::of(&plan)), Run::empty(run.id));
         for record in records {

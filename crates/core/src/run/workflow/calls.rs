@@ -27,6 +27,7 @@ use crate::plan::{Plan, Step};
 use crate::run::StepStatus;
 use crate::run::machine::advance::failed;
 use crate::run::machine::round;
+use crate::run::state::equal_calls::Follows;
 use crate::run::state::workflows::Stage;
 use crate::tool::{ErrorKind, ToolError};
 use crate::workflow::{AnswerStatus, Call, ReceivedEntry, WorkflowEntry};
@@ -171,8 +172,10 @@ impl Deciding<'_, '_> {
         let is_new = self.run.status_of(step) == Some(StepStatus::Pending);
         // This comes before the approval, so that nobody is asked about a call that cannot be made.
         let in_doubt = || self.run.check_earlier_turns(step, &request.input).err();
-        if let Some(error) = request.refusal.or_else(in_doubt).filter(|_| is_new) {
+        if let Some(error) = request.refusal.clone().or_else(in_doubt).filter(|_| is_new) {
             self.apply(failed(step, Attempt(0), error))
+        } else if is_new && self.follow_equal_call(step, &request)? {
+            Ok(())
         } else if request.needs_approval && is_new && !self.may_be_kept(step) {
             // Ask about the input that the call will run with. A call that is made again keeps its recorded input, also
             // if a default has been edited since. If that input is stored as a payload, use the one that was just sent,
@@ -198,6 +201,9 @@ impl Deciding<'_, '_> {
     /// Whether a dormant call reuses its existing step. A call that had an attempt must, to keep its idempotency key.
     /// Any other call gets a new step if the function now gives it other options, or if it replaces another question.
     fn continues(&self, step: StepIndex, request: &Request) -> bool {
+        if self.run.follows_as(step, Follows::HadJoined) {
+            return false;
+        }
         let form = self
             .run
             .plan

@@ -37,6 +37,7 @@ impl Deciding<'_, '_> {
             let is_known_to_sdk = self.is_outcome_with_sdk(step, entry);
             self.drop_call(step, inside.remove(&step).unwrap_or_default())?;
             self.cancel_call(step, is_known_to_sdk)?;
+            self.give_up_joined(step)?;
             self.warn_of_spent_signal(step)?;
         }
         if self.record()?.has_dropped && !self.is_stopped() {
@@ -74,7 +75,9 @@ impl Deciding<'_, '_> {
 
     /// Stops a call that has begun, and the calls `inside` it.
     fn drop_call(&mut self, step: StepIndex, inside: Vec<StepIndex>) -> Result<(), CutShort> {
-        if !self.run.may_be_dropped(step) {
+        if self.run.has_unread_effect(step) {
+            return self.apply(self.run.added(step, AddedEvent::CallDropped {}));
+        } else if !self.run.may_be_dropped(step) {
             return Ok(());
         }
         for step in inside.into_iter().chain([step]) {
@@ -104,6 +107,17 @@ impl Deciding<'_, '_> {
         }
         self.return_signal(step)?;
         self.return_cancelled(step)
+    }
+
+    /// After the drop of a call that has joined another, nobody awaits that one any more. The SDK knows that itself of a
+    /// body that it is running.
+    fn give_up_joined(&mut self, step: StepIndex) -> Result<(), CutShort> {
+        if let Some(joined) = self.run.joined_call(step)
+            && !self.record()?.running.contains(&joined)
+        {
+            self.run.live.functions.given_up.insert(joined);
+        }
+        Ok(())
     }
 
     /// Whether the SDK has the outcome of this call, or will have it before the node.
@@ -184,7 +198,7 @@ impl Deciding<'_, '_> {
 
 impl Run {
     /// Whether a call has neither ended nor been withdrawn.
-    pub(super) fn is_in_progress(&self, step: StepIndex) -> bool {
+    pub(in crate::run) fn is_in_progress(&self, step: StepIndex) -> bool {
         let stage = self.call_state(step).map(|call| call.stage);
         !matches!(stage, None | Some(Stage::Dormant | Stage::Ended))
     }
@@ -198,10 +212,24 @@ impl Run {
             && !self.part_of(step).is_stopped
     }
 
-    /// Whether a call can be withdrawn without having had an effect.
+    /// Whether a call that its function drops has ended already, with an outcome that an equal call may still take.
+    fn has_unread_effect(&self, step: StepIndex) -> bool {
+        let is_first_drop = |call: &CallState| {
+            call.stage == Stage::Ended
+                && !call.cancelling.is_dropped
+                && (call.cancelling.is_droppable() || call.is_kept)
+        };
+        self.call_state(step).is_some_and(is_first_drop)
+            && self.minds_equal_calls(step)
+            && self.mode().has_effects()
+            && (self.effect_state(self.joined_call(step).unwrap_or(step))).stands()
+    }
+
+    /// Whether a call can be withdrawn without having had an effect. One that has joined another has begun with that.
     fn has_not_started(&self, step: StepIndex) -> bool {
-        let is_new =
-            self.last_attempt(step).0 == 0 && self.status_of(step) != Some(StepStatus::Running);
+        let is_new = self.last_attempt(step).0 == 0
+            && self.status_of(step) != Some(StepStatus::Running)
+            && self.joined_call(step).is_none();
         is_new || self.is_question_or_wait(step)
     }
 

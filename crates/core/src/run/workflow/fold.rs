@@ -8,6 +8,7 @@ mod callers;
 mod code;
 mod drops;
 mod end_order;
+mod equal_calls;
 mod provider_errors;
 mod proxied;
 mod questions;

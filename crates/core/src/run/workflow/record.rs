@@ -9,6 +9,7 @@ use crate::ids::{PartIndex, StepIndex};
 use crate::model::{AGENT, LLM};
 use crate::plan::Delivery;
 use crate::run::graph::Executor;
+use crate::run::state::equal_calls::Follows;
 use crate::run::state::workflows::Stage;
 use crate::run::{Hold, Phase, Run, StepStatus};
 
@@ -136,6 +137,7 @@ impl Run {
         // Local and proxied calls start only when the function sends them. The node starts all others itself.
         let starts_on_request = self.executor(step).starts_on_request();
         match self.status_of(step).unwrap_or_default() {
+            StepStatus::Completed if self.follows_as(step, Follows::HadJoined) => Stage::Dormant,
             StepStatus::Completed | StepStatus::Failed | StepStatus::Skipped => Stage::Ended,
             StepStatus::Cancelled if self.is_cut_off(step) => Stage::Ended,
             StepStatus::Cancelled => Stage::Dormant,
@@ -144,6 +146,7 @@ impl Run {
             StepStatus::Waiting if self.hold(step) == Some(Hold::Approval) => Stage::Asking,
             // A call in doubt is settled by a look-up or a person, and the function must not send it again.
             StepStatus::Waiting if self.steps[step.position()].is_in_doubt() => Stage::Open,
+            StepStatus::Waiting if self.waits_for_equal_call(step) => Stage::Open,
             StepStatus::Waiting if starts_on_request => Stage::Blocked,
             StepStatus::Pending if starts_on_request => Stage::Ready,
             StepStatus::Pending | StepStatus::Running | StepStatus::Waiting => Stage::Open,

@@ -447,6 +447,7 @@ impl Run {
                 WaitReason::NextTurn
                 | WaitReason::Child
                 | WaitReason::Suspended
+                | WaitReason::EqualCall
                 | WaitReason::Observed { .. },
             )
             | None => {}

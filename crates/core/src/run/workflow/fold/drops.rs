@@ -9,7 +9,15 @@ impl Run {
         if let Some(call) = self.call_state_mut(step) {
             call.cancelling.is_dropped = true;
         }
-        if let Some(record) = self.parent_of(step).and_then(|it| self.record_mut(it)) {
+        let Some(workflow) = self.parent_of(step) else {
+            return;
+        };
+        self.track_equal_calls(workflow, step);
+        // The drop came too late to stop anything, and only says that the outcome is unread.
+        if !self.is_in_progress(step) {
+            return;
+        }
+        if let Some(record) = self.record_mut(workflow) {
             record.has_dropped = true;
         }
         self.stop(self.facts.graph.part_of(step));

@@ -17,7 +17,7 @@ use crate::ids::{Attempt, Seq, StepIndex};
 use crate::run::graph::Executor;
 use crate::run::replays::Reveal;
 use crate::run::state::workflows::{CallState, Slot, Stage};
-use crate::run::{Run, StepStatus, WaitReason};
+use crate::run::{Occasion, Ruling, Run, StepStatus, WaitReason, may_begin};
 use crate::time::Timestamp;
 use crate::tool::ErrorKind;
 
@@ -241,6 +241,7 @@ impl Run {
             }
             return;
         }
+        self.track_equal_calls(workflow, step);
         let (stage, seq) = (self.stage_of(step), self.seq);
         let Some(record) = self.record_mut(workflow) else {
             return;
@@ -281,7 +282,8 @@ impl Run {
     fn track_outcome(&mut self, workflow: StepIndex, step: StepIndex) {
         let error = self.step(step).and_then(|state| state.error.as_ref());
         let is_unknown = error.is_some_and(|error| {
-            error.kind == ErrorKind::OutcomeUnknown || self.is_outcome_unknown(step)
+            error.kind == ErrorKind::OutcomeUnknown
+                || may_begin(Occasion::SameTarget, self.as_earlier(step)) == Ruling::Ask
         });
         if !is_unknown
             && self

@@ -1,0 +1,294 @@
+//! A function that makes a call again, although the first may have had its effect. Each rule is also tried with a call
+//! that is not equal, or without the drop.
+
+use super::*;
+use crate::run::EffectState;
+
+const FIRST: &str = "order.pay.1";
+const SECOND: &str = "order.pay.2";
+
+/// A payment of claim 7 that has no look-up.
+fn charge(id: &str) -> Value {
+    let undo = json!({"tool": "orders.refund", "input": {"id": 7}});
+    json!({"id": id, "step": "pay", "input": {"claim": 7}, "options": {"undo": undo}})
+}
+
+fn pay(id: &str) -> Value {
+    option(charge(id), "reconcile", json!("ask"))
+}
+
+fn settle(outcome: Value) -> Input {
+    answer(FIRST, outcome)
+}
+
+/// A run that is making this call, and has dropped it.
+fn dropped(call: Value) -> Flow {
+    let mut flow = Flow::dropping();
+    assert!(flow.starts(call));
+    flow.say(json!({"drop": ["a"]}));
+    flow
+}
+
+impl Flow {
+    /// Sends a local call, and says whether its body is to run.
+    #[track_caller]
+    fn starts(&mut self, call: Value) -> bool {
+        !self.say(json!({"calls": [call]}))["start"].is_null()
+    }
+}
+
+#[test]
+fn an_equal_call_joins_a_dropped_one_and_any_other_is_made() {
+    let mut other_claim = pay("b");
+    other_claim["input"]["claim"] = json!(8);
+    for other in [
+        other_claim,
+        member(pay("b"), "name", "tip"),
+        member(pay("b"), "step", "tip"),
+    ] {
+        let mut flow = dropped(pay("a"));
+        assert!(flow.starts(other));
+        assert_eq!(flow.warned("kind"), [""; 0]);
+    }
+    let mut flow = dropped(pay("a"));
+    assert!(!flow.starts(pay("b")));
+    assert_eq!(flow.status(SECOND), StepStatus::Waiting);
+    flow.say(json!({"results": [done("a")]}));
+    assert_eq!(flow.item("b")["output"], "a done");
+    assert_eq!(flow.warned("kind"), ["joined_call"]);
+    flow.say(json!({"end": {}}));
+    assert_eq!(flow.bench.run.status(), RunStatus::Completed);
+}
+
+#[test]
+fn a_join_outlives_the_worker_and_the_node() {
+    let mut flow = dropped(pay("a"));
+    flow.starts(pay("b"));
+    flow.kill();
+    flow.crash();
+    assert!(flow.item("b")["again"].is_null() && flow.item("b")["seq"].is_null());
+    flow.say(json!({"suspend": true}));
+    assert_ne!(flow.bench.run.rest(), crate::run::Rest::Busy);
+    flow.turn([settle(json!({"outcome": "assume", "output": 5}))]);
+    assert_eq!(flow.item("b")["output"], 5);
+    flow.say(json!({"end": {}}));
+}
+
+#[test]
+fn a_tool_is_joined_like_a_step() {
+    let call = |id: &str| json!({"id": id, "tool": "orders.refund", "input": {}, "options": {"delivery": "at_most_once"}});
+    let mut flow = Flow::dropping();
+    flow.say(json!({"calls": [call("a")]}));
+    let first = flow.started()[0].to_owned();
+    flow.say(json!({"drop": ["a"], "calls": [call("b")]}));
+    assert_eq!(flow.started(), [""; 0]);
+    flow.report(&first, ok(&json!(5)));
+    assert_eq!(flow.started(), [""; 0]);
+    assert_eq!(flow.item("b")["output"], 5);
+    assert_eq!(flow.warned("kind"), ["joined_call"]);
+    flow.say(json!({"end": {}}));
+
+    let mut flow = Flow::dropping();
+    flow.say(json!({"calls": [call("a")]}));
+    flow.say(json!({"drop": ["a"], "calls": [call("b")]}));
+    flow.say(json!({"drop": ["b"]}));
+    flow.report(&first, ok(&json!(5)));
+    assert_eq!(flow.warned("kind"), ["joined_call", "abandoned_effect"]);
+}
+
+#[test]
+fn a_completed_call_is_joined_for_an_hour_even_if_its_drop_came_after_its_end() {
+    for (seconds, is_made, warning) in [
+        (3_600, false, "joined_call"),
+        (3_601, true, "repeated_effect"),
+    ] {
+        let mut flow = Flow::dropping();
+        flow.starts(pay("a"));
+        flow.say(json!({"results": [done("a")], "drop": ["a"]}));
+        flow.pass(seconds);
+        assert_eq!(flow.starts(pay("b")), is_made);
+        assert_eq!(flow.warned("kind"), [warning]);
+    }
+}
+
+#[test]
+fn a_call_can_be_joined_until_one_caller_has_read_its_outcome() {
+    for (is_ended, drops) in [(false, true), (true, true), (false, false), (true, false)] {
+        let mut flow = dropped(pay("a"));
+        flow.starts(pay("b"));
+        if is_ended {
+            flow.say(json!({"results": [done("a")]}));
+        }
+        flow.say(json!({"drop": Vec::from_iter(drops.then_some("b"))}));
+        assert_eq!(flow.starts(pay("c")), !drops, "{is_ended} {drops}");
+        assert!(
+            flow.item("b")["again"].is_null(),
+            "no replay sends it again"
+        );
+    }
+}
+
+#[test]
+fn each_of_many_dropped_calls_is_joined_once() {
+    let mut flow = Flow::dropping();
+    let ids = |prefix: &str| Vec::from_iter((0..5).map(|n| format!("{prefix}{n}")));
+    let calls = |prefix: &str| Vec::from_iter(ids(prefix).iter().map(|id| pay(id)));
+    flow.say(json!({"calls": calls("a")}));
+    assert_eq!(flow.warned("kind"), [""; 0]);
+    assert!(flow.say(json!({"drop": ids("a"), "calls": calls("b")}))["start"].is_null());
+    flow.say(json!({"results": Vec::from_iter(ids("a").iter().map(|id| done(id)))}));
+    let outputs = ids("b")
+        .into_iter()
+        .map(|id| flow.item(&id)["output"].to_string());
+    assert_eq!(std::collections::BTreeSet::from_iter(outputs).len(), 5);
+}
+
+#[test]
+fn a_joined_call_shares_an_error_and_is_made_if_the_first_had_no_effect() {
+    let mut flow = dropped(pay("a"));
+    flow.starts(pay("b"));
+    let error = json!({"kind": "permanent", "message": "no", "type": "Declined"});
+    flow.say(json!({"results": [{"id": "a", "attempt": 1, "error": error}]}));
+    assert_eq!(flow.item("b")["error"]["type"], "Declined");
+    assert!(flow.starts(pay("c")), "a declined card may be tried again");
+    assert_eq!(flow.warned("kind"), ["joined_call"]);
+
+    let mut flow = dropped(pay("a"));
+    flow.starts(pay("b"));
+    flow.say(json!({"results": [raised("a", "transient")]}));
+    flow.turn([settle(json!({"outcome": "repeat"}))]);
+    assert!(flow.starts(pay("b")));
+    let reference = |step| flow.bench.run.reference(flow.bench.index(step));
+    assert_ne!(reference(FIRST), reference(SECOND));
+    flow.say(json!({"results": [done("b")], "end": {}}));
+}
+
+#[test]
+fn a_join_has_one_approval_and_a_call_that_is_made_after_all_has_its_own() {
+    let approved = |id| option(pay(id), "approve", json!(true));
+    for (outcome, status) in [
+        (
+            json!({"outcome": "assume", "output": 5}),
+            StepStatus::Completed,
+        ),
+        (json!({"outcome": "repeat"}), StepStatus::Waiting),
+    ] {
+        let mut flow = Flow::dropping();
+        flow.starts(approved("a"));
+        flow.turn([answer(FIRST, json!({"approved": true}))]);
+        assert!(flow.starts(approved("a")));
+        flow.say(json!({"drop": ["a"], "calls": [approved("b")]}));
+        assert_eq!(flow.bench.run.open_waits().count(), 0);
+        flow.say(json!({"results": [raised("a", "transient")]}));
+        flow.turn([settle(outcome)]);
+        assert_eq!(flow.status(SECOND), status);
+        assert!(!flow.starts(approved("b")));
+        if status == StepStatus::Waiting {
+            flow.turn([answer(SECOND, json!({"approved": true}))]);
+            assert!(flow.starts(approved("b")));
+        }
+    }
+}
+
+#[test]
+fn a_join_has_one_undo_and_is_made_anew_after_it() {
+    let mut flow = dropped(pay("a"));
+    flow.starts(pay("b"));
+    flow.say(json!({"results": [done("a")]}));
+    flow.say(json!({"end": {"error": {"kind": "permanent", "message": "no"}}}));
+    assert_eq!(flow.started(), ["order.pay.1:undo"]);
+    flow.report("order.pay.1:undo", ok(&json!(null)));
+    assert_eq!(flow.bench.run.status(), RunStatus::Failed);
+    assert!(!flow.bench.run.has_lasting_effects());
+
+    flow.turn([retry(json!({}))]);
+    assert!(
+        flow.item("b")["output"].is_null(),
+        "the refunded receipt is gone"
+    );
+    assert!(flow.starts(pay("a")));
+    assert!(flow.say(json!({"drop": ["a"], "calls": [pay("b")]}))["start"].is_null());
+    flow.say(json!({"results": [{"id": "a", "attempt": 2, "output": "again"}]}));
+    assert_eq!(flow.item("b")["output"], "again");
+    flow.say(json!({"end": {}}));
+}
+
+#[test]
+fn a_cancel_leaves_only_the_first_call_in_doubt() {
+    let mut flow = dropped(pay("a"));
+    flow.starts(pay("b"));
+    flow.say(json!({"results": [raised("a", "transient")], "suspend": true}));
+    flow.turn([Input::Cancel]);
+    let run = &flow.bench.run;
+    assert_eq!(
+        Vec::from_iter(run.unknown_calls()),
+        [flow.bench.index(FIRST)]
+    );
+    assert_eq!(
+        run.effect_state(flow.bench.index(SECOND)),
+        EffectState::NotBegun
+    );
+}
+
+#[test]
+fn a_call_waits_for_an_equal_one_in_doubt_and_warns_if_that_was_done() {
+    for (outcome, warnings) in [
+        (
+            json!({"outcome": "assume", "output": 5}),
+            vec!["repeated_effect"],
+        ),
+        (json!({"outcome": "fail"}), vec![]),
+    ] {
+        let mut flow = Flow::dropping();
+        flow.starts(pay("a"));
+        flow.say(json!({"results": [raised("a", "transient")]}));
+        assert!(!flow.starts(pay("b")) && !flow.starts(pay("b")));
+        flow.crash();
+        flow.turn([settle(outcome)]);
+        assert!(flow.starts(pay("b")));
+        assert_eq!(flow.warned("kind"), warnings);
+        flow.say(json!({"results": [done("b")], "end": {}}));
+    }
+}
+
+#[test]
+fn an_equal_call_is_made_with_a_warning_if_the_first_is_running_or_may_hide_an_effect() {
+    let repeatable = |id: &str| json!({"id": id, "step": "pay", "options": {"idempotent": true}});
+    for (results, warns) in [
+        (json!([]), true),
+        (json!([raised("a", "transient")]), true),
+        (json!([raised("a", "permanent")]), false),
+        (json!([done("a")]), false),
+    ] {
+        for (call, is_once) in [
+            (&charge as &dyn Fn(&str) -> Value, true),
+            (&repeatable, false),
+        ] {
+            let mut flow = Flow::dropping();
+            flow.starts(call("a"));
+            flow.say(json!({"results": results}));
+            assert!(flow.starts(call("b")));
+            let expected = Vec::from_iter((warns && is_once).then_some("repeated_effect"));
+            assert_eq!(flow.warned("kind"), expected, "{results}");
+        }
+    }
+}
+
+#[test]
+fn an_unknown_outcome_holds_the_function_before_any_join() {
+    let mut flow = dropped(charge("a"));
+    flow.say(json!({"results": [raised("a", "timeout")]}));
+    assert_eq!(
+        flow.say(json!({"calls": [charge("b")]}))["reason"],
+        "diverged"
+    );
+}
+
+#[test]
+fn an_earlier_sdk_is_warned_instead_of_kept_waiting() {
+    let mut flow = Flow::new();
+    flow.starts(pay("a"));
+    flow.say(json!({"results": [raised("a", "transient")]}));
+    assert!(flow.starts(pay("b")));
+    assert_eq!(flow.warned("kind"), ["repeated_effect"]);
+}

@@ -1,0 +1,199 @@
+//! Keeps a function that tries again from paying again unnoticed.
+//!
+//! Suppose that a loop puts a timeout of the language around `pay(7)`. The timeout drops the call, which goes on, and
+//! the loop calls `pay(7)` again. That is an *equal* call: it has the same caller, target, label and arguments. Before
+//! it begins, [`may_begin`] rules on it:
+//!
+//! ```text
+//!   call_added ─┬─ Join ──> call_joined ────> the earlier call ends ─┬─ with its outcome
+//!               │                                                    └─ not done: it is made after all
+//!               ├─ Wait ──> call_deferred ──> the earlier call is settled ──> it is made
+//!               └─ Warn, Begin ──> it is made
+//! ```
+//!
+//! `guard.rs` comes first, and may hold the function before the call is added.
+
+use std::sync::Arc;
+
+use super::entry::{CutShort, Deciding};
+use super::request::Request;
+use crate::event::{AddedEvent, Event, Fact};
+use crate::ids::StepIndex;
+use crate::json::Json;
+use crate::limits::JOIN_WINDOW;
+use crate::run::machine::context::Context;
+use crate::run::state::equal_calls::{Concern, Follows, Likeness};
+use crate::run::{Awaiting, EffectState, Occasion, Ruling, Run, StepStatus, may_begin};
+use crate::tool::{ErrorKind, ToolError};
+use crate::warning::WarningKind;
+
+impl Deciding<'_, '_> {
+    /// Compares a call that is about to begin with the equal ones before it. Returns whether it now waits for one.
+    pub(super) fn follow_equal_call(
+        &mut self,
+        step: StepIndex,
+        request: &Request,
+    ) -> Result<bool, CutShort> {
+        let Some((earlier, ruling)) = self.rule_on_equal_calls(step) else {
+            return Ok(false);
+        };
+        let address = self.run.address(earlier).ok_or(CutShort)?;
+        let approve = request.approve.clone().map(Arc::new);
+        // An SDK follows these rules only once all nodes know the two events.
+        let may_follow = self
+            .run
+            .call_state(step)
+            .is_some_and(|it| it.cancelling.is_droppable());
+        let event = match ruling {
+            Ruling::Join if may_follow => {
+                self.run.live.functions.given_up.remove(&earlier);
+                self.cx
+                    .decision
+                    .events
+                    .extend(self.run.warning_of_join(step));
+                AddedEvent::CallJoined {
+                    earlier: address,
+                    approve,
+                }
+            }
+            Ruling::Wait if may_follow => AddedEvent::CallDeferred {
+                earlier: address,
+                approve,
+            },
+            _ => {
+                let warning = self.run.warning_of_equal_call(step, earlier);
+                self.cx.decision.events.extend(warning);
+                return self.commit().map(|()| false);
+            }
+        };
+        self.apply(self.run.added(step, event)).map(|()| true)
+    }
+
+    /// The equal call that keeps this one from simply beginning, and the ruling that follows from it.
+    fn rule_on_equal_calls(&self, step: StepIndex) -> Option<(StepIndex, Ruling)> {
+        let run = &*self.run;
+        let calls = &self.record().ok()?.equal_calls;
+        if calls.is_empty() || !run.mode().has_effects() || run.effect_state(step).stands() {
+            return None;
+        }
+        let likeness = Likeness::of(run.recorded_call(step)?);
+        let rulings = |concern| {
+            calls.find(likeness, concern).map(move |earlier| {
+                let occasion = Occasion::EqualCall(self.awaiting(earlier, concern));
+                (earlier, may_begin(occasion, run.as_earlier(earlier)))
+            })
+        };
+        let joined = rulings(Concern::Unclaimed).rfind(|(_, ruling)| *ruling == Ruling::Join);
+        joined.or_else(|| {
+            // The oldest running call is the one that the function is most likely to have stopped waiting for.
+            rulings(Concern::Unsettled)
+                .chain(rulings(Concern::Unclaimed))
+                .chain(rulings(Concern::Uncertain))
+                .chain(rulings(Concern::Running).take(1))
+                .find(|(_, ruling)| *ruling != Ruling::Begin)
+        })
+    }
+
+    /// What the function has done about an earlier call, which is listed under `concern`.
+    fn awaiting(&self, earlier: StepIndex, concern: Concern) -> Awaiting {
+        let run = &*self.run;
+        let completed = run
+            .step(earlier)
+            .filter(|it| it.status == StepStatus::Completed);
+        let is_old = (completed.and_then(|it| it.completed_at))
+            .is_some_and(|at| self.cx.now.since(at) > JOIN_WINDOW);
+        // A function sends the calls that it has made when it blocks, so those of earlier entries are older than that.
+        let is_of_this_entry =
+            (run.call_state(earlier)).is_some_and(|it| it.added > self.reply.events.0);
+        match run.is_dropped(earlier) {
+            true if concern == Concern::Unclaimed && !is_old => Awaiting::Dropped,
+            true => Awaiting::Forgotten,
+            false if is_of_this_entry => Awaiting::Both,
+            false => Awaiting::Unclear,
+        }
+    }
+}
+
+impl Run {
+    /// Ends the wait of a call for an equal one, which has ended or is settled.
+    pub(in crate::run) fn end_wait_for_equal_call(&self, cx: &mut Context<'_>, step: StepIndex) {
+        let Some(following) = self.following(step) else {
+            return;
+        };
+        let earlier = following.earlier;
+        if following.how == Follows::Joins && self.take_outcome(cx, step, earlier) {
+            return;
+        }
+        if self.effect_state(earlier).stands() {
+            let warning = self.warning_of_equal_call(step, earlier);
+            cx.decision.events.extend(warning);
+        }
+        let input = self.recorded_input(step).and_then(|it| self.payload(it));
+        let asks = following.approve.as_deref().zip(input);
+        if !asks.is_some_and(|(terms, input)| {
+            self.hold_for_approval(cx, step, input, Some(terms.clone()))
+        }) {
+            cx.note(self.release_of(step));
+        }
+    }
+
+    /// Ends a call with the outcome of the one that it has joined. Returns false if that one has none to give, because
+    /// it had no effect and would have been tried again.
+    fn take_outcome(&self, cx: &mut Context<'_>, step: StepIndex, earlier: StepIndex) -> bool {
+        if let Some(output) = self.output(earlier).cloned() {
+            // Released clients know no way for a call to complete without an attempt.
+            let attempt = self.last_attempt(step).next();
+            let input = Json::null();
+            cx.note(Event::StepStarted { input }.of(step, attempt));
+            let duration_us = 0;
+            cx.note(
+                Event::StepCompleted {
+                    output,
+                    duration_us,
+                }
+                .of(step, attempt),
+            );
+            return true;
+        }
+        let failed = self
+            .step(earlier)
+            .filter(|it| it.status == StepStatus::Failed);
+        let error = match failed.and_then(|it| it.error.clone()) {
+            Some(error) if error.had_no_effect() => return false,
+            Some(error) => error,
+            None if self.effect_state(earlier).is_in_doubt() => {
+                let joined = self.name_of(earlier);
+                let message = format!(
+                    "it has joined the call {joined}, which was cut off and may have had its effect"
+                );
+                ToolError::new(ErrorKind::OutcomeUnknown, message)
+            }
+            None => return false,
+        };
+        cx.note(self.failure(step, error));
+        true
+    }
+
+    fn warning_of_join(&self, step: StepIndex) -> Option<Fact> {
+        let target = &self.recorded_call(step)?.target;
+        let message = format!(
+            "this call of {target} is not made, but gets the outcome of an equal one that was dropped; to make it in \
+             addition, give it another name or other arguments"
+        );
+        self.warning(step, WarningKind::JoinedCall, &message)
+    }
+
+    fn warning_of_equal_call(&self, step: StepIndex, earlier: StepIndex) -> Option<Fact> {
+        let target = &self.recorded_call(step)?.target;
+        let standing = match self.effect_state(earlier) {
+            EffectState::Running => "is still running",
+            EffectState::Done => "has had its effect",
+            _ => "may have had its effect",
+        };
+        let message = format!(
+            "this call of {target} is made although an equal one {standing}; check whether that has happened twice. To \
+             try again, give the step reconcile and retry; if both calls are wanted, give them different names"
+        );
+        self.warning(step, WarningKind::RepeatedEffect, &message)
+    }
+}
