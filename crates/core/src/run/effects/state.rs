@@ -72,14 +72,15 @@ impl Run {
         } else if self.is_contradicted(step) {
             return EffectState::InDoubt(Doubted::Contradicted);
         }
+        let before_retry = self.facts.undos.earlier.get(&step);
         match state.status {
             StepStatus::Completed if self.undone_with(step).is_some() => EffectState::Undone,
             StepStatus::Completed => EffectState::Done,
+            // A retry has reopened a completed call. Its effect stands, whatever becomes of its step without an attempt.
+            _ if before_retry.is_some_and(|it| it.attempt == state.attempt) => EffectState::Done,
             StepStatus::Skipped => EffectState::NotBegun,
             StepStatus::Failed | StepStatus::Cancelled => self.state_without_result(step, state),
             StepStatus::Running => EffectState::Running,
-            // A retry has reopened a completed call, which keeps its result if its input stays the same.
-            _ if self.facts.undos.earlier.contains_key(&step) => EffectState::Done,
             StepStatus::Pending | StepStatus::Waiting => match state.input {
                 Some(_) => EffectState::Running,
                 None => EffectState::NotBegun,

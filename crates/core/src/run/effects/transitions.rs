@@ -8,7 +8,7 @@ use super::state::{Doubted, EffectState};
 /// Something that happens to a call.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, strum::VariantArray)]
 pub(in crate::run) enum Change {
-    /// Its first attempt begins.
+    /// Its first attempt begins, or a person has a completed call made again with another input.
     Begin,
     /// Its attempt returns a result.
     Return,
@@ -50,7 +50,7 @@ impl EffectState {
         use EffectState::{Done, InDoubt, NotBegun, NotDone, Running, Undone};
 
         Some(match (self, change) {
-            (NotBegun, Begin) => Running,
+            (NotBegun | Done, Begin) => Running,
             (NotBegun, Refuse) => NotDone,
             (NotBegun, Inherit) => Done,
 

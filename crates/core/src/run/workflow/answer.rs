@@ -231,7 +231,7 @@ impl Run {
             name: recorded.name.clone(),
             step: self.address(step),
             seq,
-            output: self.output(answering).filter(|_| !is_hidden).cloned(),
+            output: self.output(answering).filter(|_| seq.is_some()).cloned(),
             error: error.map(|error| ItemError {
                 kind: error.kind,
                 message: error.message.clone(),
