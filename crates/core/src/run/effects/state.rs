@@ -125,6 +125,8 @@ impl Run {
             Safeguard::Reconcile
         } else if forbids_repeat || self.is_call_at_most_once(step) {
             Safeguard::AtMostOnce
+        } else if self.has_read_reference(step) {
+            Safeguard::Reference
         } else {
             Safeguard::None
         }

@@ -1,8 +1,10 @@
 //! Checks the transition table and the guard of effects against a model of a bank, over every order of events.
 //!
 //! One claim is to be paid. The bank may lose any request or answer, and may carry a request out long after its caller
-//! has given up. The function tries again whenever it lacks a result, and an operator cancels, retries, forks, undoes
-//! and answers at any time. Calls change only through [`EffectState::after`], and begin only as [`may_begin`] rules.
+//! has given up. The function tries again whenever it lacks a result, a deployment renames it, and an operator cancels,
+//! retries, forks, undoes and answers at any time.
+//!
+//! Calls change only through [`EffectState::after`], and begin only as [`may_begin`] rules.
 
 use std::mem::{Discriminant, discriminant};
 
@@ -122,7 +124,7 @@ impl Bank {
         let is_pending = |call: &Call| {
             call.caller == Caller::Waits && matches!(call.state, Running | InDoubt(Doubted::Open))
         };
-        let mut occasions = Vec::new();
+        let mut occasions = vec![Occasion::Renamed];
         for is_guarded in [false, true] {
             occasions.push(Occasion::Fork { is_guarded });
             if world.has_ended && !world.calls.iter().any(|call| call.state == Done) {
@@ -326,6 +328,7 @@ fn the_bank_suffers_without_any_one_guard() {
     for (safeguard, occasion, broken) in [
         (AtMostOnce, Occasion::SameTarget, PAID_ONCE),
         (Reconcile, Occasion::EqualCall(Awaiting::Dropped), PAID_ONCE),
+        (Reconcile, Occasion::Renamed, PAID_ONCE),
         (Reconcile, Occasion::EqualCallAround, PAID_ONCE),
         (Reconcile, Occasion::LaterTurn, PAID_ONCE),
         (Reconcile, Occasion::Retry { is_guarded: false }, PAID_ONCE),

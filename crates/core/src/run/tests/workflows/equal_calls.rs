@@ -275,6 +275,41 @@ fn an_equal_call_is_made_with_a_warning_if_the_first_is_running_or_may_hide_an_e
 }
 
 #[test]
+fn a_step_that_has_read_its_reference_is_made_again_with_a_warning() {
+    let keyed = |id: &str| {
+        let options = json!({"idempotent": true, "retry": {"max_attempts": 1}});
+        json!({"id": id, "step": "pay", "options": options})
+    };
+    for (mut entry, warns) in [
+        (json!({"results": [raised("a", "transient")]}), true),
+        (json!({"results": [raised("a", "timeout")]}), true),
+        (json!({"drop": ["a"]}), true),
+        (json!({"results": [done("a")], "drop": ["a"]}), true),
+        (json!({"results": [done("a")]}), false),
+    ] {
+        for has_read in [false, true] {
+            let mut flow = Flow::dropping();
+            flow.starts(keyed("a"));
+            entry["referenced"] = json!(Vec::from_iter(has_read.then_some("a")));
+            flow.say(entry.clone());
+            assert!(flow.starts(keyed("b")));
+            let expected = Vec::from_iter((warns && has_read).then_some("repeated_effect"));
+            assert_eq!(flow.warned("kind"), expected, "{entry}");
+        }
+    }
+}
+
+#[test]
+fn a_joined_call_gets_an_error_that_may_hide_an_effect_and_only_the_first_is_listed() {
+    let mut flow = dropped(charge("a"));
+    flow.say(json!({"results": [raised("a", "transient")]}));
+    assert!(!flow.starts(charge("b")));
+    assert_eq!(flow.item("b")["error"]["message"], "no luck");
+    flow.say(json!({"end": {}}));
+    assert_eq!(flow.view()["possible_effects"], json!([FIRST]));
+}
+
+#[test]
 fn an_unknown_outcome_holds_the_function_before_any_join() {
     let mut flow = dropped(charge("a"));
     flow.say(json!({"results": [raised("a", "timeout")]}));

@@ -81,7 +81,7 @@ impl Run {
 
     /// A quick test, which is false for a call without a safeguard.
     pub(in crate::run) fn minds_equal_calls(&self, step: StepIndex) -> bool {
-        self.guard_of(step) == Guard::AtMostOnce || self.reconcile(step).is_some()
+        self.guard_of(step) == Guard::AtMostOnce || self.has_read_reference(step)
     }
 
     fn list_call(&mut self, workflow: StepIndex, step: StepIndex) {

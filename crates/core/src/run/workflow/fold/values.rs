@@ -128,7 +128,11 @@ impl Run {
                 let call = record.any_call(&call)?;
                 self.forget_error(workflow, call);
             }
-            Note::ReferenceRead(call) => record.find_mut(&call)?.reference = ReferenceUse::Read,
+            Note::ReferenceRead(call) => {
+                let (step, _) = record.find(&call)?;
+                record.find_mut(&call)?.reference = ReferenceUse::Read;
+                self.track_equal_calls(workflow, step);
+            }
             Note::ReferenceWithheld(call) => {
                 record.find_mut(&call)?.reference = ReferenceUse::Withheld;
             }
