@@ -68,6 +68,8 @@ export interface components {
         };
         /** @description Why a call with `reconcile` is in doubt, and how far its look-ups are. */
         CallDoubt: {
+            /** @description Whether a person's answer is being checked: a repeat by one more look-up, or an assumed result by the workflow. */
+            answered?: boolean;
             /**
              * Format: date-time
              * @description Since when a person is asked.
@@ -89,6 +91,10 @@ export interface components {
             problem?: string | null;
             /** @description What identifies the call to the outside. */
             reference?: string | null;
+            /** @description Why the last assumed result was refused. */
+            refused_result?: string | null;
+            /** @description The JSON Schema that an assumed result has to fit, if the call's workflow declares a type. */
+            result_schema?: unknown;
             /** @description Whether only a rewind of the store has put it in doubt. The call may never have been made. */
             rewound?: boolean;
             /**
@@ -179,6 +185,17 @@ export interface components {
             token: string;
             /** @description The public address of the node, to which the page adds a path such as `/chat/ai-sdk`. */
             url: string;
+        };
+        /** @description A completed at-most-once call that a fork may make again. */
+        CompletedCall: {
+            /** @description Whether `from` names the call itself, so that `repeat` need not. */
+            named: boolean;
+            /** @description The run that has made the call: the source, a child run, or a run from which these have kept it. */
+            run_id: string;
+            /** @description The address of the call in that run. */
+            step: string;
+            /** @description The step of the source that `repeat` names for it. */
+            via: string;
         };
         /** @description Why a workflow is held: its code does not make the calls that it has recorded. */
         Divergence: {
@@ -347,6 +364,8 @@ export interface components {
             uncertain: string[];
             /** @description The calls of the source with an unknown outcome that the fork would or may make again, by their addresses in the source. */
             unknown_outcomes?: string[];
+            /** @description The completed at-most-once calls that the fork may make again. */
+            completed_calls?: components["schemas"]["CompletedCall"][];
             /** @description The calls besides `unknown_outcomes` that may have had an effect, and that the fork may make again. */
             possible_effects?: components["schemas"]["PossibleEffect"][];
         };
@@ -452,6 +471,10 @@ export interface components {
             problem?: string | null;
             /** @description What identifies the call to the outside. */
             reference?: string | null;
+            /** @description Why the last assumed result was refused. */
+            refused_result?: string | null;
+            /** @description The JSON Schema that an assumed result has to fit, if the call's workflow declares a type. */
+            result_schema?: unknown;
             /** @description Whether only a rewind of the store has put it in doubt. The call may never have been made. */
             rewound?: boolean;
             /** @description The name of the step or tool. */
@@ -968,6 +991,8 @@ export interface components {
             undos_kept_back?: boolean;
             /** @description The at-most-once calls that have failed with an error which does not rule out their effect. */
             possible_effects?: string[];
+            /** @description In a run that a retry has completed: the earlier undos that may have taken a step back. They count as failed. */
+            undos_in_doubt?: string[];
             /** @description Set if the run may have come further than the store has recorded. */
             rewound?: components["schemas"]["RunRewind"];
             asking?: components["schemas"]["Waiting"] | null;

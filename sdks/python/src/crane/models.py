@@ -52,12 +52,23 @@ class CallDoubt(BaseModel):
         extra="allow",
         protected_namespaces=(),
     )
+    answered: Annotated[
+        bool | None,
+        Field(
+            description="Whether a person's answer is being checked: a repeat by one more look-up, or an assumed result by the workflow."
+        ),
+    ] = None
     asked_at: Annotated[AwareDatetime | None, Field(description="Since when a person is asked.")] = None
     attempt: Annotated[int, Field(description="The attempt whose outcome is not known.", ge=0)]
     error: Annotated[str, Field(description="How it ended.")]
     looks: Annotated[int, Field(description="How often the call was looked up.", ge=0)]
     problem: Annotated[str | None, Field(description="Why the last look-up has settled nothing.")] = None
     reference: Annotated[str | None, Field(description="What identifies the call to the outside.")] = None
+    refused_result: Annotated[str | None, Field(description="Why the last assumed result was refused.")] = None
+    result_schema: Annotated[
+        Any | None,
+        Field(description="The JSON Schema that an assumed result has to fit, if the call's workflow declares a type."),
+    ] = None
     rewound: Annotated[
         bool | None,
         Field(description="Whether only a rewind of the store has put it in doubt. The call may never have been made."),
@@ -138,6 +149,26 @@ class ChatPass(BaseModel):
     url: Annotated[
         str, Field(description="The public address of the node, to which the page adds a path such as `/chat/ai-sdk`.")
     ]
+
+
+class CompletedCall(BaseModel):
+    """
+    A completed at-most-once call that a fork may make again.
+    """
+
+    model_config = ConfigDict(
+        extra="allow",
+        protected_namespaces=(),
+    )
+    named: Annotated[bool, Field(description="Whether `from` names the call itself, so that `repeat` need not.")]
+    run_id: Annotated[
+        str,
+        Field(
+            description="The run that has made the call: the source, a child run, or a run from which these have kept it."
+        ),
+    ]
+    step: Annotated[str, Field(description="The address of the call in that run.")]
+    via: Annotated[str, Field(description="The step of the source that `repeat` names for it.")]
 
 
 class DivergentCall(BaseModel):
@@ -238,6 +269,11 @@ class OutcomeQuestion(BaseModel):
     late_result: LateResult | None = None
     problem: Annotated[str | None, Field(description="Why the last look-up has settled nothing.")] = None
     reference: Annotated[str | None, Field(description="What identifies the call to the outside.")] = None
+    refused_result: Annotated[str | None, Field(description="Why the last assumed result was refused.")] = None
+    result_schema: Annotated[
+        Any | None,
+        Field(description="The JSON Schema that an assumed result has to fit, if the call's workflow declares a type."),
+    ] = None
     rewound: Annotated[
         bool | None,
         Field(description="Whether only a rewind of the store has put it in doubt. The call may never have been made."),
@@ -869,6 +905,9 @@ class ForkPreview(BaseModel):
             description="The calls of the source with an unknown outcome that the fork would or may make again, by their addresses in the source."
         ),
     ] = None
+    completed_calls: Annotated[
+        list[CompletedCall] | None, Field(description="The completed at-most-once calls that the fork may make again.")
+    ] = None
     possible_effects: Annotated[
         list[PossibleEffect] | None,
         Field(
@@ -1262,6 +1301,12 @@ class Run(BaseModel):
         list[str] | None,
         Field(
             description="The at-most-once calls that have failed with an error which does not rule out their effect."
+        ),
+    ] = None
+    undos_in_doubt: Annotated[
+        list[str] | None,
+        Field(
+            description="In a run that a retry has completed: the earlier undos that may have taken a step back. They count as failed."
         ),
     ] = None
     rewound: Annotated[
