@@ -10,9 +10,10 @@ INPUT = {"cents": 700, "to": "anna"}
 
 
 def paid(bank, *, in_child):
-    steps = [CHECK, {**bank.step, "depends_on": ["check"], "input": "${steps.check.output}"}, MAIL]
+    steps = [CHECK, {**bank.step, "depends_on": ["check"], "input": {"cents": "${steps.check.output.cents}"}}, MAIL]
     if in_child:
-        inner = {"id": "inner", "plan": "paying", "child_runs": True, "input": "${input}"}
+        passed = {"cents": "${input.cents}", "to": "${input.to}"}
+        inner = {"id": "inner", "plan": "paying", "child_runs": True, "input": passed}
         run = bank.start(inner, input=INPUT, plans={"paying": {"input": INPUT, "steps": steps}})
     else:
         run = bank.start(*steps, input=INPUT)
@@ -45,6 +46,24 @@ def test_a_payment_that_the_source_has_only_kept_counts_too(node, prefix, via):
     keeping = node.until(node.api("POST", f"/runs/{run}/fork", GUARD)["run_id"], "completed")["run_id"]
     refused = node.ask("POST", f"/runs/{keeping}/fork", GUARD | {"from": f"{prefix}check"})
     assert refused.json["details"]["steps"] == [via]
+
+
+def test_the_items_of_a_loop_in_child_runs_count_one_by_one(node):
+    bank = Bank(node)
+    loop = {**bank.step, "for_each": "${input.claims}", "input": {"claim": "${item}"}, "child_runs": 2}
+    run = bank.start(loop, input={"claims": [1, 2, 3]})
+    for _ in range(3):
+        bank.end(output="paid")
+    node.until(run, "completed")
+
+    def repeated(edits):
+        calls = node.api("POST", f"/runs/{run}/fork?preview", edits).get("completed_calls", [])
+        return [(call["step"], call["via"], call["named"]) for call in calls]
+
+    assert repeated({"input": {"claims": [0, 1, 2, 3, 4]}}) == []
+    assert repeated({"input": {"claims": [1, 5, 3]}}) == [("pay.1", "pay.0", False)]
+    assert repeated({"from": "pay.2"}) == [("pay.2", "pay.1", True)]
+    assert [named for _, _, named in repeated({"from": "pay"})] == [True] * 3
 
 
 def test_the_command_names_the_payment_and_the_option(node):

@@ -130,6 +130,20 @@ def test_an_undo_has_the_same_guard_and_warning(node, bank, verb, end):
     node.api("POST", f"/runs/{run}/{verb}", GUARD)
 
 
+def test_a_run_that_is_retried_after_an_undo_in_doubt_stays_listed(node, bank):
+    booked = {"id": "booked", "tool": "echo", "undo": {"tool": bank.name, "input": {}}}
+    run = bank.start(booked, {**bank.step, "depends_on": ["booked"]})
+    bank.end(error=DECLINED)
+    node.api("POST", f"/runs/{bank.failed(run, error=BROKEN)}/retry")
+    bank.end(output="paid")
+    assert node.until(run, "completed")["undos_in_doubt"] == ["booked:undo"]
+    assert (bank.runs("failed_undos=true"), warnings(node, run)) == ([run], [("repeated_effect", "booked:undo")])
+    shown = node.crane("runs", "show", run)
+    assert "booked:undo may have taken a step back" in shown.stdout + shown.stderr
+    node.crane("runs", "mark-checked", run)
+    assert bank.runs("failed_undos=true") == []
+
+
 def test_a_guarded_bulk_retry_leaves_those_runs_out(node, bank):
     paid, declined = (bank.failed(bank.start(), error=error) for error in [BROKEN, DECLINED])
     preview = node.api("POST", "/runs/bulk?preview", {"action": "retry", "filter": {"label": bank.label}})
