@@ -40,3 +40,5 @@ def test_pays_once_whatever_new_code_has_made_of_the_payment(site: Site):
     repeated.decide("repeat")
     assert (kept.result(), kept.effects()) == ("paid", ["pay:7"])
     assert (repeated.result(), repeated.effects()) == ("transferred", ["pay:7", "transfer:32"])
+    reads = ["reference_read" in str(case.events("value_recorded")) for case in (repeated, kept, audited)]
+    assert reads == [True, False, False]
