@@ -204,6 +204,14 @@ fn settle_as_answered(
     if how == Settled::Repeated && run.is_body_running(step) {
         return Err(Rejected::UnfitAnswer(run.still_running_message(step)));
     }
+    // No function checks the result of a dropped call, although an equal call may join it.
+    let unchecked = (answer.output.as_ref()).filter(|_| is_from_person && run.is_dropped(step));
+    if let Some(problem) = unchecked.and_then(|output| run.misfit_of_result(step, output)) {
+        return Err(Rejected::UnfitAnswer(format!(
+            "step {}: {problem}",
+            run.name_of(step)
+        )));
+    }
     if is_from_person && let Some(event) = answer.with_check(run, step) {
         cx.note(run.added(step, event));
         cx.attribute_to(source.by());

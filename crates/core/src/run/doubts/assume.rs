@@ -64,7 +64,7 @@ impl Run {
         self.facts.calls.doubts.assumed.iter().copied()
     }
 
-    /// Why a result must not be assumed for a call that has ended. Such a call cannot wait for its function, so the
+    /// Why a result must not be assumed for a call that has ended or was dropped. It cannot wait for its function, so the
     /// node checks the result against the schema.
     pub(in crate::run) fn misfit_of_result(
         &self,

@@ -21,6 +21,7 @@ const CALLS: usize = 3;
 
 const PAID_ONCE: &str = "a second payment has an excuse";
 const REFUNDS_ARE_OWED: &str = "a refund of what was not paid has an excuse";
+const REFUNDS_ARE_NOTICED: &str = "a run that goes on as paid after a refund has an excuse";
 const DOUBTS_ARE_KNOWN: &str = "a call that is not in doubt agrees with the bank";
 
 /// What the bank knows of a request.
@@ -52,7 +53,11 @@ struct Call {
     is_misjudged: bool,
     /// Whether it has begun on a person's order, or with a warning in a case that the manual names.
     is_excused: bool,
-    is_refunded: bool,
+    refunds: u8,
+    /// Whether its undo has got no answer.
+    is_undo_in_doubt: bool,
+    /// Whether a retry has gone on with its result.
+    is_relied_on: bool,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
@@ -68,6 +73,9 @@ enum Action {
     Caller(usize, Caller),
     /// A new call is about to pay the claim. A person gives the order if the guard asks for one.
     Repeat(Occasion),
+    /// An undo gets no answer, and has made this many refunds.
+    LoseUndo(usize, u8),
+    AfterUndoInDoubt(usize, Occasion),
     /// The run is cancelled or times out, which cuts its calls off.
     End,
 }
@@ -90,6 +98,27 @@ impl Bank {
         }
     }
 
+    fn may_undo(&self, world: &World, call: &Call) -> bool {
+        world.has_ended
+            && !call.is_undo_in_doubt
+            && self.ruling(Occasion::Undo, call) == Ruling::Begin
+    }
+
+    /// The call after its undo in doubt is made again, or a retry goes on without it.
+    fn after_undo_in_doubt(&self, mut call: Call, occasion: Occasion) -> Call {
+        let state = InDoubt(Doubted::Raised);
+        let ruling = self.ruling(occasion, &Call { state, ..call });
+        call.is_excused |= matches!(ruling, Ruling::Ask | Ruling::Warn);
+        call.is_undo_in_doubt = false;
+        match occasion {
+            Occasion::UndoAgain { .. } => {
+                (call.state, call.refunds) = (EffectState::Undone, call.refunds + 1)
+            }
+            _ => call.is_relied_on = true,
+        }
+        call
+    }
+
     /// The call after a change, if the table and the bank allow that.
     fn changed(&self, world: &World, mut call: Call, change: Change) -> Option<Call> {
         let reconciles = self.safeguard == Safeguard::Reconcile;
@@ -101,7 +130,7 @@ impl Bank {
             Change::Raise | Change::CutOff => !reconciles,
             Change::SettleAsDone | Change::SettleAsNotDone => true,
             Change::TryAgain => matches!(call.caller, Caller::Waits | Caller::Left),
-            Change::Undo => world.has_ended && self.ruling(Occasion::Undo, &call) == Ruling::Begin,
+            Change::Undo => self.may_undo(world, &call),
             // The model makes a new call for each of these.
             Change::Begin | Change::Reopen | Change::Refuse | Change::Inherit => false,
         };
@@ -112,7 +141,7 @@ impl Bank {
             Change::TryAgain if call.request == Request::Gone => call.request = Request::OnItsWay,
             // After a wrong answer, this would be a second payment that needs no further excuse.
             Change::TryAgain => return None,
-            Change::Undo => call.is_refunded = true,
+            Change::Undo => call.refunds += 1,
             _ => {}
         }
         Some(call)
@@ -217,7 +246,9 @@ impl Call {
         caller: Caller::Waits,
         is_misjudged: false,
         is_excused: false,
-        is_refunded: false,
+        refunds: 0,
+        is_undo_in_doubt: false,
+        is_relied_on: false,
     };
 }
 
@@ -249,6 +280,16 @@ impl Model for Bank {
                 actions.extend([Request::Paid, Request::Gone].map(|it| Action::Bank(n, it)));
             }
             actions.extend(Change::VARIANTS.iter().map(|it| Action::Change(n, *it)));
+            if call.state == Done && self.may_undo(world, call) && !call.is_relied_on {
+                actions.extend([0, 1].map(|refunds| Action::LoseUndo(n, refunds)));
+            }
+            for is_guarded in [false, true].into_iter().filter(|_| call.is_undo_in_doubt) {
+                let occasions = [
+                    Occasion::UndoAgain { is_guarded },
+                    Occasion::RetryAfterUndo { is_guarded },
+                ];
+                actions.extend(occasions.map(|it| Action::AfterUndoInDoubt(n, it)));
+            }
             match (call.caller, call.state) {
                 (Caller::Waits, Running | InDoubt(Doubted::Open)) => {
                     actions.extend([Caller::Dropped, Caller::Left].map(|it| Action::Caller(n, it)));
@@ -270,6 +311,13 @@ impl Model for Bank {
             }
             Action::Caller(n, caller) => next.calls[n].caller = caller,
             Action::Repeat(occasion) => return self.repeat(next, occasion),
+            Action::LoseUndo(n, refunds) => {
+                next.calls[n].refunds += refunds;
+                next.calls[n].is_undo_in_doubt = true;
+            }
+            Action::AfterUndoInDoubt(n, occasion) => {
+                next.calls[n] = self.after_undo_in_doubt(world.calls[n], occasion)
+            }
             Action::End => {
                 next.has_ended = true;
                 for call in &mut next.calls {
@@ -283,15 +331,20 @@ impl Model for Bank {
     fn properties(&self) -> Vec<Property<Self>> {
         vec![
             Property::always(PAID_ONCE, |_, world: &World| {
-                let stands = |call: &&Call| call.request == Request::Paid && !call.is_refunded;
+                let stands = |call: &&Call| call.request == Request::Paid && call.refunds == 0;
                 world.calls.iter().filter(stands).count() <= 1 || world.has_excuse()
             }),
             // Without `reconcile`, a call that got no answer is undone on the chance that it has paid.
             Property::always(REFUNDS_ARE_OWED, |bank: &Self, world: &World| {
-                let is_owed = |call: &Call| !call.is_refunded || call.request == Request::Paid;
+                let is_owed = |call: &Call| call.refunds <= u8::from(call.request == Request::Paid);
                 world.calls.iter().all(is_owed)
                     || world.has_excuse()
                     || bank.safeguard != Safeguard::Reconcile
+            }),
+            Property::always(REFUNDS_ARE_NOTICED, |_, world: &World| {
+                let is_misled =
+                    |call: &Call| call.is_relied_on && call.state == Done && call.refunds > 0;
+                !world.calls.iter().any(is_misled) || world.has_excuse()
             }),
             Property::always(DOUBTS_ARE_KNOWN, |_, world: &World| {
                 world.calls.iter().all(|call| match call.state {
@@ -334,6 +387,16 @@ fn the_bank_suffers_without_any_one_guard() {
         (Reconcile, Occasion::Retry { is_guarded: false }, PAID_ONCE),
         (Reconcile, Occasion::Fork { is_guarded: false }, PAID_ONCE),
         (Reconcile, Occasion::Undo, REFUNDS_ARE_OWED),
+        (
+            Reconcile,
+            Occasion::UndoAgain { is_guarded: false },
+            REFUNDS_ARE_OWED,
+        ),
+        (
+            Reconcile,
+            Occasion::RetryAfterUndo { is_guarded: false },
+            REFUNDS_ARE_NOTICED,
+        ),
     ] {
         let found = faults(safeguard, Some(occasion));
         assert!(

@@ -121,6 +121,15 @@ fn a_result_completes_its_call_at_once_without_a_type_or_a_function() {
 }
 
 #[test]
+fn the_node_checks_the_result_of_a_dropped_call_since_an_equal_call_may_join_it() {
+    let mut flow = typed();
+    flow.say(json!({"drop": ["p"]}));
+    assert!(flow.is_refused(assume(&json!("receipt-1"))));
+    flow.turn([assume(&json!({"id": 1}))]);
+    assert!(flow.has_assumed());
+}
+
+#[test]
 fn a_retry_refuses_to_assume_a_result_that_misses_the_schema() {
     let mut flow = typed();
     flow.turn([Input::Cancel]);
