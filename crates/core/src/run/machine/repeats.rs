@@ -47,9 +47,12 @@ impl Run {
         may_begin(occasion, self.as_earlier(step))
     }
 
-    /// Whether an at-most-once call stops even a repetition that is not guarded, unless a person names it.
+    /// Whether an at-most-once call stops even a repetition that is not guarded, unless a person names it. A call that
+    /// is done keeps its result unless its input changes, so that one is checked when it starts.
     pub(in crate::run) fn must_be_named(&self, step: StepIndex, how: Repetition) -> bool {
-        self.is_call_at_most_once(step) && self.ruling_on_repeat(step, how, false) == Ruling::Ask
+        self.is_call_at_most_once(step)
+            && self.effect_state(step).is_in_doubt()
+            && self.ruling_on_repeat(step, how, false) == Ruling::Ask
     }
 
     /// The steps that have failed or were cancelled.
