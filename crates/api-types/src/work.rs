@@ -233,7 +233,8 @@ pub struct Task {
     /// What the worker may send for it: `details` (`traceback` and `log` in an error), `cause` (in an error), `text`
     /// (`POST /work/text`) and `overdue` (in the entries of a function). With `stay`, a function that waits need not be
     /// suspended soon. With `drop`, its entries may have `rules`, `drop`, `blocked` and `if_cancelled`, and its calls the
-    /// options `interruptible` and `clean_up`. With `referenced`, its entries may have that member, and its results `stopped`.
+    /// options `interruptible` and `clean_up`. With `referenced`, its entries may have that member, and its results
+    /// `stopped`.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub accepts: Vec<String>,
 }

@@ -44,10 +44,13 @@ def audit(claim: int) -> None:
     write("audit", claim)
 
 
-@crane.step(approve=True, reconcile="ask" if IS_NEW else None)
+@crane.step(approve=True)
 def wire(claim: int) -> str:
     write("wire", claim)
     raise ConnectionError("the answer was lost")
+
+
+reconciled = wire.options(reconcile="ask")
 
 
 @world.worker.workflow(name=world.settings["workflow"] + "_payout")
@@ -58,7 +61,7 @@ async def payout(claim: int) -> None:
 @world.worker.workflow(name=world.settings["workflow"], lease=world.settings["lease"])
 async def settle(ctx: crane.Flow, edit: str) -> str:
     if edit == "reconcile":
-        return await ctx.call(wire, 7)
+        return await ctx.call(reconciled if IS_NEW else wire, 7)
     if IS_NEW and edit == "audit":
         audit(7)
     if not IS_NEW or edit == "audit":

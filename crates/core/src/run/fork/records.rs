@@ -181,7 +181,8 @@ impl Run {
         let of_source = record.versions.source.as_ref().map(|it| &it.version);
         let version = record.versions.own.1.as_ref().or(of_source)?.clone();
         // A step that was stopped at its reference is as suspect in the fork as it is here.
-        let was_made = |step: &StepIndex| self.is_local(*step) && self.last_attempt(*step).0 > 0;
+        let was_made =
+            |step: &StepIndex| self.executor(*step).is_inline() && self.last_attempt(*step).0 > 0;
         let calls = others.into_iter().filter(was_made);
         let targets = calls.filter_map(|step| Some(self.recorded_call(step)?.target.clone()));
         let redone = targets.collect();
