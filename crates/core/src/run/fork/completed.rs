@@ -13,7 +13,7 @@ use super::key::place;
 use super::reuse::Reuse;
 use crate::ids::{Address, RunId, StepIndex};
 use crate::plan::Step;
-use crate::run::{EffectState, Repetition, Run};
+use crate::run::{EffectState, Repetition, Ruling, Run};
 
 /// A completed at-most-once call whose result a fork may not take.
 #[doc(hidden)]
@@ -116,7 +116,8 @@ impl Run {
             };
             let kept_child = || Some(self.kept(step)?.child?.0);
             if self.effect_state(step) == EffectState::Done
-                && self.must_be_named(step, Repetition::Anew)
+                && self.is_call_at_most_once(step)
+                && self.ruling_on_repeat(step, Repetition::Anew, false) == Ruling::Ask
             {
                 calls.push(CompletedCall {
                     run_id: self.id,
