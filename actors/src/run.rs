@@ -31,6 +31,7 @@ mod in_place;
 mod inbox;
 mod loading;
 mod memory;
+mod other_runs;
 mod preconditions;
 mod proxy;
 mod rehearsal;

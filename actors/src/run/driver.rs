@@ -78,6 +78,10 @@ impl RunState {
             if self.run.rehearsed().is_some() {
                 Box::pin(self.lend_source()).await;
             }
+            let other_runs = self.runs_to_read();
+            if !other_runs.is_empty() {
+                Box::pin(self.read_other_runs(other_runs)).await;
+            }
             let effects = self.take_turn();
             self.count_memory();
             self.carry_out(effects).await?;

@@ -129,7 +129,11 @@ impl Inlet for RunCell {
         self.act(queued, |state, queued| {
             state.queue.push_back(queued);
             state.look_around();
-            if !state.has_turn() || state.must_read_earlier_turns() {
+            // Only the actor can wait for the store.
+            if !state.has_turn()
+                || state.must_read_earlier_turns()
+                || !state.runs_to_read().is_empty()
+            {
                 return Vec::new();
             }
             let effects = state.take_turn();

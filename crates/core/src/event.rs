@@ -35,6 +35,7 @@ mod proxy;
 mod reconcile;
 mod replay;
 pub(crate) mod rewind;
+mod standing;
 mod trace;
 mod value;
 mod wait;
@@ -78,6 +79,8 @@ pub use proxy::{ProxySession, RequestMatch, RequestTerms, Stamp};
 pub use reconcile::RepeatOrder;
 pub use reconcile::{Reconcile, Settled};
 pub use replay::{ReplayTerms, SourceCall};
+#[doc(hidden)]
+pub use standing::{Sighting, Standing};
 pub use trace::ErrorTrace;
 pub use wait::WaitKind;
 pub(crate) use workflow::{APPROVAL, ASK, INBOX, SLEEP};

@@ -35,6 +35,8 @@ const DETAILS = {
   interruption_allowed: () => "a cancel may end its running attempt",
   signal_returned: () => "it was not read, and is kept for another wait",
   child_in_doubt: () => "so the undos are kept back",
+  other_run_seen: ({ stands }) =>
+    `${{ reconcile: "a call with reconcile", at_most_once: "an at-most-once call" }[stands] ?? "no call"} stands in its run`,
   run_rewound: ({ extent }) => (extent === "resent" ? "a lost run may have had its key" : `the rewind is ${extent}`),
   earlier_turns_named: () => "so that it repeats none of their calls unnoticed",
   request_hashed: () => "so that no other request can use its idempotency key",

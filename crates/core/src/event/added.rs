@@ -18,6 +18,7 @@ use strum::{IntoStaticStr, VariantNames};
 use super::accepted::RequestHash;
 use super::reconcile::{Reconcile, RepeatOrder, Settled};
 use super::rewind::Rewound;
+use super::standing::Sighting;
 use crate::approvers::People;
 use crate::ids::{Address, RunId};
 use crate::json::Json;
@@ -102,6 +103,9 @@ pub enum AddedEvent {
     ChildReconciles {},
     /// The step's child run ended with a call in doubt, so this run keeps its undos back too.
     ChildInDoubt {},
+    /// The node has read the step's child run, or the run that it started, to learn whether an at-most-once call stands
+    /// there: `stands` is `nothing`, `at_most_once` or `reconcile`.
+    OtherRunSeen(Sighting),
     /// The signal just received was sent to this name, which only reads like the place of a link, such as `paid@page.3`.
     SignalNamed {
         /// The name.

@@ -37,6 +37,7 @@ impl AddedEvent {
             | Self::CallSettled { .. }
             | Self::ChildReconciles {}
             | Self::ChildInDoubt {}
+            | Self::OtherRunSeen(_)
             | Self::CallDropped {}
             | Self::CallJoined { .. }
             | Self::CallDeferred { .. }

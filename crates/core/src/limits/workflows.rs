@@ -21,6 +21,19 @@ pub const WORKFLOW_LEVELS: usize = 8;
 pub const UNDO_BYTES: usize = 1 << 20;
 /// Recorded calls that a divergence shows.
 pub const DIVERGED_CALLS: usize = 20;
+/// The earlier equal workflows, agents, plans or started runs that a new call is compared with, for each kind of
+/// call that stands inside them.
+#[doc(hidden)]
+pub const EQUAL_CALLS: usize = 8;
+/// The child runs and started runs that are read to learn what stands inside one call, and inside one of these.
+#[doc(hidden)]
+pub const OTHER_RUNS_READ: usize = 64;
+/// How long before the timeout of a call the runs inside it may be read.
+#[doc(hidden)]
+pub const READ_BEFORE_DEADLINE: std::time::Duration = std::time::Duration::from_millis(250);
+/// For how long after its end a call that gave its caller no result counts against an equal one.
+#[doc(hidden)]
+pub const RECENT_EFFECT: std::time::Duration = std::time::Duration::from_secs(3_600);
 /// Bytes of an input that a divergence shows, and of each argument of an approval in a list or a notification.
 pub const SHOWN_INPUT_BYTES: usize = 4 << 10;
 /// Bytes of all arguments of an approval in a list or a notification.

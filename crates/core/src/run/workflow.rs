@@ -49,6 +49,7 @@ mod rehearsal;
 mod replaced;
 mod request;
 mod resolve;
+mod runs_to_read;
 mod signals;
 mod skipped;
 mod stricter;

@@ -211,6 +211,16 @@ export function markExpired(error: Error): void {
   Object.setPrototypeOf(error, Expired.prototype)
 }
 
+/** Makes the error of a run an `OutcomeUnknown` as well, also in the record. Code that catches `RunFailed` still does. */
+export function asOutcomeUnknown(error: RunFailed, step: string): RunFailed {
+  const kind = 'outcome_unknown'
+  Object.assign(error, { name: 'OutcomeUnknown', kind })
+  const data = dataOf(error, [], ATTRIBUTES_END)
+  const classes = (data.classes = [...data.classes!, 'OutcomeUnknown'])
+  recorded.set(error, { kind, classes, step, message: error.message, data })
+  return error
+}
+
 function rebuildMembers(error: Error, step: string, { members, omitted }: Data, known: ErrorClass[]): void {
   const value = members!.map((member) => rebuildMember(member, step, known))
   Object.defineProperty(error, 'errors', { value, writable: true, configurable: true })

@@ -2,6 +2,7 @@
 
 import { inspect } from 'node:util'
 import type { Embedded } from '../discovery/embedded.js'
+import { asOutcomeUnknown } from '../engine/recorded-errors.js'
 import { rebuild } from '../engine/recorded-outputs.js'
 import { Shown, warningsOf } from '../engine/warnings.js'
 import { CraneError, recorded, RunFailed } from '../errors.js'
@@ -15,7 +16,7 @@ import type { Definition } from '../workflow/definition.js'
 import { retryAdvice } from './runs.js'
 import type { ServerAccess } from './server-access.js'
 import type { Serving } from './serving.js'
-import type { Brief } from './summaries.js'
+import { type Brief, hasUnknownOutcome } from './summaries.js'
 
 const KEPT_ERRORS = 100
 
@@ -65,6 +66,9 @@ export class RunResults {
     if (notes && run.status === 'failed' && whole.unknown_outcomes?.length) notes.hasUnknownOutcome = true
     const isKept = !!notes && run.status === 'failed'
     const advice = server.embedded && !this.worker.own ? retryAdvice(whole, server.questions.place.flag, isKept) : ''
+    if (hasUnknownOutcome(run)) {
+      throw asOutcomeUnknown(new RunFailed(name, { ...whole, error: run.failure!.message }, undefined, advice), name)
+    }
     throw new RunFailed(name, whole, this.#thrown.get(run.run_id), advice)
   }
 

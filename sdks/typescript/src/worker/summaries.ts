@@ -16,7 +16,12 @@ const MARGIN_MS = 10_000
 const EARLY_MS = 100
 
 /** A run as a node shows it to one who waits. A node of an earlier release sends all of it, or no result. */
-export type Brief = (RunSummary | Run) & { result?: unknown }
+export type Brief = (RunSummary | Run) & { result?: unknown; failure?: RunSummary['failure'] }
+
+/** Whether a run has timed out while a call with `reconcile` stands in it. Its function has then thrown nothing. */
+export function hasUnknownOutcome({ failure }: Brief): boolean {
+  return failure?.kind === 'outcome_unknown' && !failure.type
+}
 
 /** The runs of one server. */
 export class Summaries {
@@ -54,7 +59,11 @@ export class Summaries {
   /** Returns the run once it has ended: with its whole result if it has completed, and otherwise with its steps. */
   async end(known: Brief, signal?: AbortSignal): Promise<Brief> {
     const run = ENDED.includes(known.status) ? known : await this.#ifOffered(() => this.#wait(known.run_id, signal))
-    if (run?.status !== 'completed') return this.client.wait(known, { signal })
+    if (run?.status !== 'completed') {
+      const whole = await this.client.wait(known, { signal })
+      // Only a summary says so.
+      return run && hasUnknownOutcome(run) && run.seq === whole.seq ? { ...whole, failure: run.failure } : whole
+    }
     return 'result' in run && !isPayload(run.result) ? run : { ...run, result: await this.client.result(run) }
   }
 

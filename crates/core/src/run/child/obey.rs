@@ -238,18 +238,21 @@ impl Run {
             || (self.facts.children.all.values()).any(|child| child.end.has_acted())
     }
 
-    /// The error with which the parent's step fails. It has the kind of this run's own failure, and names this run.
+    /// The error with which the parent's step fails. It names this run, and has the kind of its failure unless that
+    /// would hide a call with `reconcile`.
     fn error_for_parent(&self, order: &Order) -> ToolError {
         let cause = self
             .first_failure()
             .and_then(|step| self.step(step)?.error.as_ref());
+        let unknown = self.timeout_after_effect();
         let kind = match self.failure {
             Some(FailureReason::Budget) => ErrorKind::Budget,
-            _ if self.keeps_undos_back() => ErrorKind::OutcomeUnknown,
+            _ if self.keeps_undos_back() || unknown.is_some() => ErrorKind::OutcomeUnknown,
             _ => cause.map_or(ErrorKind::Permanent, |error| error.kind),
         };
         let id = self.id;
-        let mut error = self.error.as_deref().unwrap_or("cancelled").to_owned();
+        let error = unknown.map(|it| it.message).or_else(|| self.error.clone());
+        let mut error = error.as_deref().unwrap_or("cancelled").to_owned();
         if cause.and_then(ToolError::known_cause) == Some(ErrorCause::RepeatNotAllowed) {
             // A retry of the parent names its own step, and not the call in the child.
             error = repeat_not_allowed(&error, order.step.as_str());

@@ -9,8 +9,9 @@
 //! and `child_in_doubt`.
 
 use crate::cause::ErrorCause;
-use crate::event::Event;
+use crate::event::{Event, Standing};
 use crate::ids::StepIndex;
+use crate::run::effects::unknown_after;
 use crate::run::machine::context::Context;
 use crate::run::{Run, StepState, StepStatus};
 use crate::tool::{ErrorKind, ToolError};
@@ -57,7 +58,7 @@ impl Run {
     }
 }
 
-/// Turns the timeout of a function's call into an unknown outcome, if a call with `reconcile` has begun inside of it.
+/// Turns the timeout of a function's call into an unknown outcome, if a call with `reconcile` stands inside of it.
 /// Otherwise the function would take the timeout for a plain failure, and might try again.
 pub(super) fn mark_timeouts_as_unknown(run: &Run, cx: &mut Context<'_>) {
     for fact in &mut cx.decision.events {
@@ -65,34 +66,26 @@ pub(super) fn mark_timeouts_as_unknown(run: &Run, cx: &mut Context<'_>) {
             && let Event::StepFailed { error, .. } = &mut fact.event
             && is_timeout_around_calls(run, step, error)
             && run.recorded_call(step).is_some()
-            && run
-                .reconciling_steps()
-                .any(|inner| encloses(run, step, inner))
+            && run.standing_inside(step) == Standing::Reconcile
         {
-            let message = format!(
-                "{}, and a call inside of it may have had its effect",
-                error.message
-            );
-            *error = ToolError::new(ErrorKind::OutcomeUnknown, message);
+            *error = unknown_after(&error.message);
         }
     }
 }
 
 /// Whether an error is the timeout of a step that can have calls inside: a local call, or a step with steps of its
-/// own.
+/// own. A plan also fails with the timeout of such a step in it.
 fn is_timeout_around_calls(run: &Run, step: StepIndex, error: &ToolError) -> bool {
+    let inner = |step: &StepIndex| run.facts.groups.get(step)?.cause;
+    let origin = || {
+        let innermost = std::iter::successors(inner(&step), inner).last();
+        innermost.map_or(Some(error), |step| run.step(step)?.error.as_ref())
+    };
     error.kind == ErrorKind::Timeout
-        && (run.executor(step).is_inline() || error.known_cause() == Some(ErrorCause::OutOfTime))
-}
-
-/// Whether `inner`, one of [`Run::reconciling_steps`], stands for a call inside of `step`.
-fn encloses(run: &Run, step: StepIndex, inner: StepIndex) -> bool {
-    if inner == step {
-        // The step is listed either as such a call itself, or for a call of its child run.
-        return !run.facts.calls.doubts.calls.contains_key(&step);
-    }
-    let mut around = run.outward_steps(inner).chain(run.awaited_by(inner));
-    around.any(|outer| outer == step)
+        && (run.executor(step).is_inline()
+            || [Some(error), origin()]
+                .into_iter()
+                .any(|it| it.and_then(ToolError::known_cause) == Some(ErrorCause::OutOfTime)))
 }
 
 /// The fold of `child_reconciles`. The child does not make its call until it hears that this is recorded, so an order

@@ -5,7 +5,7 @@ use crate::event::{AddedEvent, Record};
 use crate::ids::StepIndex;
 use crate::run::doubts::{self, DoubtEvent};
 use crate::run::state::equal_calls::Follows;
-use crate::run::{Run, StepStatus, rewinds};
+use crate::run::{Run, StepStatus, effects, rewinds};
 
 impl Run {
     /// Whether this addition is valid in the run's current state. `step` is the step that it is about, if any.
@@ -41,6 +41,7 @@ impl Run {
                 status == Some(StepStatus::Pending) && self.find(earlier.as_str()).is_some()
             }
             AddedEvent::SignalReturned {} => step.is_some_and(|step| self.may_return_signal(step)),
+            AddedEvent::OtherRunSeen(_) => status.is_some(),
             AddedEvent::CleanUpSet {} => status == Some(StepStatus::Pending),
             AddedEvent::RunCleaningUp {} => step.is_none() && self.is_undoing(),
             AddedEvent::BodyReturned { .. } => status.is_some(),
@@ -121,6 +122,7 @@ impl Run {
             AddedEvent::SignalReturned {} => self.fold_signal_returned(step),
             AddedEvent::ChildReconciles {} => doubts::fold_child_reconciles(self, step),
             AddedEvent::ChildInDoubt {} => doubts::fold_child_in_doubt(self, step),
+            AddedEvent::OtherRunSeen(seen) => effects::fold_other_run_seen(self, step, seen),
         }
     }
 }

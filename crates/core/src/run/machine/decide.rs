@@ -17,7 +17,7 @@ use crate::run::Phase::{
     Cancelled, Cancelling, Completed, Empty, Failed, Failing, Pending, Running,
 };
 use crate::run::{
-    Command, Execution, Order, Repetition, Report, Retry, Run, Signal, doubts, rewinds,
+    Command, Execution, Order, Repetition, Report, Retry, Run, Signal, doubts, effects, rewinds,
 };
 
 impl Run {
@@ -115,6 +115,7 @@ impl Run {
                 self.ordered(cx, Order::unpack(*order, self.id), retry)
             }
             (_, Command::CallRenewed(call)) => self.follow_parent(cx, &call.0),
+            (_, Command::OtherRunsSeen(seen)) => effects::take_sightings(self, cx, &seen),
             (_, Command::ChildChanged(child)) => self.child_changed(&child),
             (_, Command::ChildReported(step, order, report)) => match Report::unpack(report) {
                 Report::AwaitsCaller(wait) => self.follow_awaiting(cx, step, wait),

@@ -28,6 +28,7 @@
 //! * calls: `moved`, `recovered`
 //! * child: `child_changed`, `child_reported`, `order_again`, `ordered`
 //! * doubts: `look_up_reported`, `take_answer`, `take_late_output`
+//! * effects: `take_sightings`
 //! * retry: `try_all_now`, `try_now`
 //! * rewinds: `clear`
 //! * threads: `admit_turn`, `end_join`, `gathered`, `join`, `stop_turn`
@@ -109,6 +110,7 @@
 //! * doubts: `allows`, `fold_call_in_doubt`, `fold_call_settled`, `fold_child_in_doubt`, `fold_child_reconciles`,
 //!   `fold_look_up_ended`, `fold_look_up_requested`, `fold_look_up_started`, `fold_outcome_asked`, `fold_reconcile_set`,
 //!   `fold_assumption_refused`, `fold_result_assumed`
+//! * effects: `fold_other_run_seen`
 //! * rewinds: `fold_rewind_cleared`, `fold_run_rewound`
 //! * threads: `fold_earlier_turns_named`, `keep_grounds`, `keep_stopped_text`
 //! * undo: `fold_body_returned`, `fold_clean_up_set`, `fold_run_cleaning_up`, `fold_undo_owed_again`

@@ -258,7 +258,7 @@ impl Run {
         // Features now amend the decision. First, a cancelled task that no worker has taken is recorded as still
         // queued, so that it does not count as a call that may have had its effect.
         self.record_untaken(cx);
-        if self.facts.calls.doubts.is_used() {
+        if self.facts.calls.doubts.is_used() || self.facts.calls.sightings.is_used() {
             // Every way for an attempt to fail passes here, so none can fail a call that belongs in doubt.
             doubts::intercept_failures(self, cx);
         }

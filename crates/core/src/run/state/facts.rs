@@ -23,6 +23,7 @@ use crate::ids::StepIndex;
 use crate::run::agent::state::ModelCalls;
 use crate::run::approvals::Approvals;
 use crate::run::doubts::Doubts;
+use crate::run::effects::Sightings;
 use crate::run::fork::Memory;
 use crate::run::graph::Graph;
 use crate::run::replays::Replay;
@@ -123,6 +124,8 @@ pub(in crate::run) struct Calls {
     /// The steps that have ever ended without an answer. No other step can have an unknown outcome.
     pub(in crate::run) unanswered: BTreeSet<StepIndex>,
     pub(in crate::run) doubts: Sparse<Doubts>,
+    /// What was seen of the calls in child runs and started runs.
+    pub(in crate::run) sightings: Sparse<Sightings>,
     /// Bytes of the tracebacks and logs of failed attempts. They have a limit of their own.
     pub(in crate::run) trace_bytes: usize,
 }

@@ -16,10 +16,12 @@ use std::sync::Arc;
 
 use super::drops::{Blocked, Cancelling, LatestSignal};
 use super::equal_calls::EqualCalls;
+use super::nesting::Parents;
 use super::proxy::Proxy;
 use super::skipped::IfCancelled;
 use super::storage::Unused;
 use super::subjects::Subjects;
+use super::unfinished::UnfinishedCalls;
 use super::versions::Versions;
 use crate::event::{CallSite, Divergence, ErrorDetail, RecordedCall};
 use crate::ids::{Address, Attempt, Seq, StepIndex, ToolName};
@@ -38,6 +40,8 @@ pub(in crate::run) struct Workflows {
     /// The tools and models that functions use without a step.
     pub(in crate::run) unrecorded: BTreeSet<Arc<str>>,
     pub(in crate::run) inbox: Inbox,
+    /// Whether any function has started another run.
+    pub(in crate::run) has_started_runs: bool,
     /// In a child run, the function in the parent run that waits for this run's workflow.
     pub(in crate::run) caller: Option<Caller>,
 }
@@ -50,6 +54,7 @@ impl Unused for Workflows {
             running: 0,
             unrecorded: BTreeSet::new(),
             inbox: Inbox::EMPTY,
+            has_started_runs: false,
             caller: None,
         };
         &UNUSED
@@ -76,8 +81,8 @@ pub(in crate::run) struct Workflow {
     pub(in crate::run) changes: BTreeSet<(Seq, Slot)>,
     /// The highest number used after each address prefix, such as 2 once there are `charge.1` and `charge.2`.
     pub(in crate::run) numbers: HashMap<Box<str>, u32>,
-    /// The ids of the local calls in which others were made.
-    pub(in crate::run) parents: HashSet<Arc<str>>,
+    pub(in crate::run) parents: Parents,
+    pub(in crate::run) unfinished: UnfinishedCalls,
     /// How many calls can end or become ready without the function.
     pub(in crate::run) open: u32,
     /// The latest event that the function had read when it made a call. It may have reacted to any failure up to that
@@ -251,6 +256,13 @@ impl CallState {
             question: call.kind.asks(&call.target).then(Box::default),
             changes: None,
         }
+    }
+
+    /// Whether the call still counts against a new one with this target and label. It does not once a person has lifted
+    /// its protection, or has let such calls pass it.
+    pub(in crate::run) fn counts_against(&self, new: &CallSite) -> bool {
+        let verdict = self.verdict.as_ref();
+        verdict.is_none_or(|verdict| !verdict.is_lifted && !verdict.passes.contains(new))
     }
 
     pub(in crate::run) fn is_lifted(&self) -> bool {

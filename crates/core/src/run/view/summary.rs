@@ -201,11 +201,11 @@ struct OutcomeView<'a> {
     failure: Option<Raised<'a>>,
 }
 
-/// What the function of a workflow has raised.
+/// What the function of a workflow has raised, or the unknown outcome that stands for its timeout.
 #[derive(Serialize)]
 struct Raised<'a> {
     kind: ErrorKind,
-    message: &'a str,
+    message: Cow<'a, str>,
     #[serde(skip_serializing_if = "Option::is_none")]
     r#type: Option<&'a str>,
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -218,13 +218,21 @@ impl<'a> Raised<'a> {
     fn of(run: &'a Run) -> Option<Self> {
         run.failure
             .filter(|reason| *reason == FailureReason::Step)?;
+        if let Some(unknown) = run.timeout_after_effect() {
+            return Some(Self {
+                kind: unknown.kind,
+                message: unknown.message.to_string().into(),
+                r#type: None,
+                data: None,
+            });
+        }
         let own = (0..run.plan.as_ref()?.root.steps.len()).map(StepIndex::from_position);
         let mut functions = own.filter_map(|step| run.code_of(step));
         let code = functions.find(|code| run.status_of(*code) == Some(StepStatus::Failed))?;
         let (error, detail) = (run.step(code)?.error.as_ref()?, run.error_detail(code));
         Some(Self {
             kind: error.kind,
-            message: &error.message,
+            message: Cow::Borrowed(&error.message),
             r#type: detail.and_then(|detail| detail.r#type.as_deref()),
             data: detail.and_then(|detail| detail.data.as_ref()),
         })

@@ -63,6 +63,7 @@ impl Deciding<'_, '_> {
                 return self.hold(divergence, entry);
             }
             self.guard_renames(entry)?;
+            self.guard_inside(entry, &requests)?;
             self.note_position(entry, &requests)?;
         }
         if requests.iter().any(Option::is_some) {

@@ -57,7 +57,7 @@ impl Deciding<'_, '_> {
         entry: &WorkflowEntry,
     ) -> Result<BTreeMap<StepIndex, Vec<StepIndex>>, CutShort> {
         let (run, record) = (&*self.run, self.record()?);
-        let parents = entry.drop.iter().filter(|id| record.parents.contains(*id));
+        let parents = entry.drop.iter().filter(|id| record.parents.contains(id));
         let parents = parents.filter_map(|id| Some((record.find(id)?.0, Vec::new())));
         let mut inside = BTreeMap::from_iter(parents);
         let Some(first) = inside.keys().next().copied() else {
@@ -212,17 +212,17 @@ impl Run {
             && !self.part_of(step).is_stopped
     }
 
-    /// Whether a call that its function drops has ended already, with an outcome that an equal call may still take.
+    /// Whether a call that its function drops has ended already, with an outcome that matters to an equal call.
     fn has_unread_effect(&self, step: StepIndex) -> bool {
         let is_first_drop = |call: &CallState| {
             call.stage == Stage::Ended
                 && !call.cancelling.is_dropped
                 && (call.cancelling.is_droppable() || call.is_kept)
         };
+        let stands = || (self.effect_state(self.joined_call(step).unwrap_or(step))).stands();
         self.call_state(step).is_some_and(is_first_drop)
-            && self.minds_equal_calls(step)
             && self.mode().has_effects()
-            && (self.effect_state(self.joined_call(step).unwrap_or(step))).stands()
+            && (self.minds_equal_calls(step) && stands() || self.has_returned_after_effect(step))
     }
 
     /// Whether a call can be withdrawn without having had an effect. One that has joined another has begun with that.

@@ -13,4 +13,5 @@ mod provider_errors;
 mod proxied;
 mod questions;
 mod track;
+mod unfinished;
 mod values;

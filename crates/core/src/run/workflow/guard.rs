@@ -15,6 +15,7 @@
 //! its arguments and its use of `reference` suggest that an at-most-once call has moved into it ([`renames`]).
 
 mod forks;
+mod inside;
 mod questions;
 mod renames;
 
@@ -271,14 +272,8 @@ impl Run {
         new: &Request,
     ) -> Option<Divergence> {
         let (record, target) = (self.record(workflow)?, &new.site.target);
-        // A recorded call no longer counts once a person has lifted its protection, or has let calls with this target
-        // and label pass it.
         let still_counts = |step: &StepIndex| {
-            let verdict = record
-                .calls
-                .get(step)
-                .and_then(|call| call.verdict.as_ref());
-            verdict.is_none_or(|verdict| !verdict.is_lifted && !verdict.passes.contains(&new.site))
+            (record.calls.get(step)).is_none_or(|call| call.counts_against(&new.site))
         };
         // Rule 1: an unreached call has the same target and no conflicting label, so the new call is probably that one
         // with another input.

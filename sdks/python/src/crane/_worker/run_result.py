@@ -148,7 +148,9 @@ class Outcome:
         if run["status"] == "cancelled":
             return CallFailed(f"run {run_id} was cancelled", kind="cancelled", step=address)
         raised = self._service.failures.pop((run_id, address), None) if self._service else None
-        if isinstance(raised, Exception) and run.get("reason") == "step_failed":
+        # The node reports a timeout after a call with `reconcile` in this form. The function has not raised it.
+        hides_effect = failure and failure["kind"] == "outcome_unknown" and "type" not in failure
+        if isinstance(raised, Exception) and run.get("reason") == "step_failed" and not hides_effect:
             return raised
         error: dict[str, Any] = {"kind": run.get("reason"), "message": run.get("error") or f"run {run_id} has failed"}
         if run.get("reason") == "step_failed":

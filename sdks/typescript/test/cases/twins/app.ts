@@ -123,5 +123,6 @@ Object.assign(names, {
   toJson: JSON.stringify,
 })
 errors.push(TypeError, Declined, crane.ApiError, crane.CallFailed, crane.Expired, crane.NoEffect, crane.Rejected)
+errors.push(crane.OutcomeUnknown)
 await serve()
 await server.close()

@@ -15,7 +15,7 @@ use super::child::{ChildReport, ChildRetry};
 use super::inbox::Gathered;
 use super::{Control, Outcome, PlannerCall, RetryOptions, Signal, Submission};
 use crate::concurrency::thread::{Handover, JoinEnd, Opening};
-use crate::event::{AddedEvent, ParentOrder, TaskLease, WaitKind};
+use crate::event::{AddedEvent, ParentOrder, Sighting, TaskLease, WaitKind};
 use crate::ids::{Address, Attempt, Round, Seq, StepIndex};
 use crate::json::Json;
 use crate::model::History;
@@ -164,6 +164,8 @@ pub enum Command {
     ChildReported(StepIndex, Seq, ChildReport),
     /// The child of this step seems to have ended. This is only a hint, on which the run asks the child for its state.
     ChildChanged(Address),
+    /// What the actor has found in the [runs that it had to read](crate::Run::runs_to_read), by their steps.
+    OtherRunsSeen(Box<[(StepIndex, Sighting)]>),
     /// The response to an [`Effect::Gather`](super::Effect::Gather) for this attempt of an inbox call. It is never refused.
     Gathered(StepIndex, Attempt, Gathered),
     /// Somebody wants the ended run to continue.

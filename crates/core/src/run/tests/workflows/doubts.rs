@@ -2,6 +2,7 @@
 
 mod assumptions;
 mod children;
+mod inside;
 mod lasting;
 mod repeats;
 mod rewinds;

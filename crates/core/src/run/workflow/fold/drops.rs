@@ -13,6 +13,7 @@ impl Run {
             return;
         };
         self.track_equal_calls(workflow, step);
+        self.track_unfinished(workflow, step);
         // The drop came too late to stop anything, and only says that the outcome is unread.
         if !self.is_in_progress(step) {
             return;

@@ -79,7 +79,7 @@ impl Run {
         }
         // The SDK has to report a local call as unreached if it has other calls inside. So the first nested call marks
         // its parent as changed, and the function gets it again with that flag.
-        let is_new_parent = |id: &&Arc<str>| record.parents.insert(Arc::clone(id));
+        let is_new_parent = |id: &&Arc<str>| record.parents.add(id, step);
         if let Some((parent, _)) = call
             .parent
             .as_ref()
@@ -266,6 +266,9 @@ impl Run {
         }
         if stage == Stage::Ended || before == Stage::Ended {
             self.track_outcome(workflow, step);
+        }
+        if stage == Stage::Ended {
+            self.track_unfinished(workflow, step);
         }
         if self.gets_further(step, before, stage) {
             self.forget_losses(step);

@@ -4,8 +4,8 @@ use super::*;
 use crate::run::{ChildOrder, Control, Rest};
 
 /// Runs that each call the next as a child. The first one gives it an hour.
-struct Chain {
-    runs: Vec<Flow>,
+pub(super) struct Chain {
+    pub(super) runs: Vec<Flow>,
 }
 
 fn last_order(flow: &Flow) -> Option<(StepIndex, Box<ChildOrder>)> {
@@ -17,11 +17,17 @@ fn last_order(flow: &Flow) -> Option<(StepIndex, Box<ChildOrder>)> {
 
 impl Chain {
     fn new(depth: usize) -> Self {
-        let mut runs = vec![Flow::new()];
-        for level in 0..depth {
+        Self::calling(depth, |level| {
             let options = json!({"child_runs": true, "timeout": format!("{}h", level + 1)});
-            runs[level]
-                .say(json!({"calls": [{"id": "c", "workflow": "order", "options": options}]}));
+            json!({"id": "c", "workflow": "order", "options": options})
+        })
+    }
+
+    /// Runs that each make the `call` for their level.
+    pub(super) fn calling(depth: usize, call: impl Fn(usize) -> Value) -> Self {
+        let mut runs = vec![Flow::dropping()];
+        for level in 0..depth {
+            runs[level].say(json!({"calls": [call(level)]}));
             let (_, order) = last_order(&runs[level]).unwrap();
             let mut child = Flow::on(Bench::empty());
             child.bench.run = Run::empty(order.run);
@@ -33,7 +39,7 @@ impl Chain {
     }
 
     /// A run is loaded anew, and its order reaches its child.
-    fn exchange(&mut self, level: usize, is_answered: bool) {
+    pub(super) fn exchange(&mut self, level: usize, is_answered: bool) {
         self.runs[level].crash();
         if let Some((step, order)) = last_order(&self.runs[level]) {
             self.runs[level + 1].turn([order.to_input()]);
@@ -44,7 +50,7 @@ impl Chain {
     }
 
     /// Whether the last run may make this call now.
-    fn starts(&mut self, call: &Value) -> bool {
+    pub(super) fn starts(&mut self, call: &Value) -> bool {
         !self.runs.last_mut().unwrap().say(json!({"calls": [call]}))["start"].is_null()
     }
 

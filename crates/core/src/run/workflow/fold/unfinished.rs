@@ -1,0 +1,81 @@
+//! Enters the calls that were dropped or have failed into the index in which a later equal call finds them.
+
+use crate::event::{CallKind, Standing};
+use crate::ids::{RunId, StepIndex};
+use crate::model::AGENT;
+use crate::run::state::unfinished::{Unfinished, content_of};
+use crate::run::state::workflows::Stage;
+use crate::run::{Run, StepStatus};
+
+impl Run {
+    /// Updates the index after a call has ended or was dropped.
+    pub(super) fn track_unfinished(&mut self, workflow: StepIndex, step: StepIndex) {
+        if let Some(run) = self.started_run(step) {
+            self.track_start(workflow, step, run);
+        } else if let Some(run) = self.awaited_run(step) {
+            self.track_wait_for_result(workflow, step, run);
+        } else if self.has_calls_of_its_own(step) && self.is_unfinished(step) {
+            self.enter_unfinished(workflow, step);
+        }
+    }
+
+    /// Whether a call was dropped or has failed, so that its caller has no result.
+    pub(in crate::run::workflow) fn is_unfinished(&self, step: StepIndex) -> bool {
+        self.is_dropped(step) || self.status_of(step) == Some(StepStatus::Failed)
+    }
+
+    /// Whether a workflow, an agent, a plan or a wait for a run has completed, and an at-most-once call may stand in it.
+    pub(in crate::run::workflow) fn has_returned_after_effect(&self, step: StepIndex) -> bool {
+        let may_have_acted = || {
+            let contents = self.contents_of(step);
+            contents.call.is_some() || !contents.other_runs.is_empty()
+        };
+        self.status_of(step) == Some(StepStatus::Completed)
+            && (self.awaited_run(step).is_some()
+                || self.has_calls_of_its_own(step) && may_have_acted())
+    }
+
+    /// Whether the step is a function's call of a workflow, an agent or a plan.
+    fn has_calls_of_its_own(&self, step: StepIndex) -> bool {
+        self.recorded_call(step).is_some_and(|call| {
+            matches!(call.kind, CallKind::Workflow | CallKind::Plan)
+                || call.kind == CallKind::Tool && call.target.as_str() == AGENT
+        })
+    }
+
+    fn track_start(&mut self, workflow: StepIndex, start: StepIndex, run: RunId) -> Option<()> {
+        self.facts.workflows.has_started_runs = true;
+        let id = self.recorded_call(start)?.id.clone();
+        let index = &mut self.record_mut(workflow)?.unfinished;
+        index.add_start(content_of(&id)?, start, run);
+        Some(())
+    }
+
+    fn track_wait_for_result(
+        &mut self,
+        workflow: StepIndex,
+        wait: StepIndex,
+        run: RunId,
+    ) -> Option<()> {
+        let index = &mut self.record_mut(workflow)?.unfinished;
+        let start = index.start_of(run)?;
+        index.add_wait(start, wait);
+        self.is_unfinished(wait).then_some(())?;
+        self.enter_unfinished(workflow, start)
+    }
+
+    fn enter_unfinished(&mut self, workflow: StepIndex, step: StepIndex) -> Option<()> {
+        let (id, call) = (self.recorded_call(step)?.id.clone(), self.call_state(step)?);
+        let content = content_of(&id)?;
+        let contents = self.contents_of(step);
+        let stands = self.strongest(&contents).map(|it| it.0).unwrap_or_default();
+        let has_ended = call.stage == Stage::Ended;
+        if has_ended && stands == Standing::Nothing && contents.other_runs.is_empty() {
+            return None;
+        }
+        let (end, seq) = (has_ended.then_some((call.ended, contents)), self.seq);
+        let index = &mut self.record_mut(workflow)?.unfinished;
+        index.add((content, stands, seq), Unfinished { step, end });
+        Some(())
+    }
+}

@@ -1,0 +1,207 @@
+//! Keeps a function from paying again unnoticed, when it repeats a call that has paid on its way.
+//!
+//! Suppose that `checkout(7)` pays, and then fails or is dropped. A retry loop calls `checkout(7)` again. That is a new
+//! call with an empty record, so it would pay again. The same goes for an agent, a plan and a started run. So a new
+//! call looks for an earlier equal one that still runs after its drop, or has ended without a result within the last
+//! hour. What stands inside that one decides whether the new call is held, made with a warning, or simply made.
+
+use std::collections::{BTreeMap, HashSet};
+
+use crate::event::{Divergence, Standing};
+use crate::ids::StepIndex;
+use crate::limits;
+use crate::run::Run;
+use crate::run::effects::{Contents, Earlier, EffectState, Occasion, Ruling, Safeguard, may_begin};
+use crate::run::state::started_runs::{has_key, is_start};
+use crate::run::state::unfinished::{Unfinished, content_of};
+use crate::run::state::workflows::{Stage, Workflow};
+use crate::run::workflow::entry::{CutShort, Deciding};
+use crate::run::workflow::request::Request;
+use crate::time::Timestamp;
+use crate::warning::WarningKind;
+use crate::workflow::WorkflowEntry;
+
+/// An earlier equal call that is in the way of a new one.
+struct Obstacle {
+    call: StepIndex,
+    /// The call that stands inside it, or the step of the other run in which one does.
+    inside: StepIndex,
+    ruling: Ruling,
+}
+
+impl Deciding<'_, '_> {
+    /// Holds the function if one of its new calls would repeat a call with `reconcile` inside an earlier one, and warns
+    /// if one would repeat another at-most-once call.
+    pub(in crate::run::workflow) fn guard_inside(
+        &mut self,
+        entry: &WorkflowEntry,
+        requests: &[Option<Request>],
+    ) -> Result<(), CutShort> {
+        let (run, record) = (&*self.run, self.record()?);
+        let (mut checked, mut warnings, mut held) = (HashSet::new(), Vec::new(), None);
+        for new in requests.iter().flatten() {
+            let is_new = new.refusal.is_none() && !record.ids.contains_key(&new.id);
+            let Some(content) = content_of(&new.id).filter(|_| is_new) else {
+                continue;
+            };
+            // Of many equal calls in one entry, only the first is checked.
+            if record.unfinished.is_empty() || !checked.insert(content) {
+                continue;
+            }
+            let obstacles = run.obstacles(record, new, content, self.cx.now);
+            let ruled = |ruling| obstacles.iter().filter(move |it| it.ruling == ruling);
+            held = run.hold_for(new, &Vec::from_iter(ruled(Ruling::Ask)));
+            if held.is_some() {
+                break;
+            }
+            let first = ruled(Ruling::Warn).next();
+            warnings.extend(first.map(|it| (it.call, run.warning_of_repeat(new, it))));
+        }
+        if let Some(divergence) = held {
+            return self.hold(divergence, entry);
+        }
+        for (call, message) in warnings {
+            if let Some(warning) = (self.run).warning(call, WarningKind::RepeatedEffect, &message) {
+                self.apply(warning)?;
+            }
+        }
+        Ok(())
+    }
+}
+
+impl Run {
+    /// The earlier calls with this content that a new one may repeat, each with what is inside it. Whether they do also
+    /// depends on the time, and on what the other runs among those contents have done.
+    pub(in crate::run::workflow) fn unfinished_equals(
+        &self,
+        record: &Workflow,
+        content: &str,
+    ) -> BTreeMap<StepIndex, Contents> {
+        let mut found = BTreeMap::new();
+        for Unfinished { step, end } in record.unfinished.latest(content) {
+            let Some(call) = record.calls.get(step) else {
+                continue;
+            };
+            // An entry is outdated if its call has ended since, or if a retry of the run has reopened it.
+            match end {
+                Some((ended, contents)) if call.stage == Stage::Ended && call.ended == *ended => {
+                    // The call that stood may have been settled as not done.
+                    let is_current = (contents.call)
+                        .is_none_or(|(stood, inside)| self.standing_of_call(inside) == stood);
+                    found.entry(*step).or_insert_with(|| match is_current {
+                        true => contents.clone(),
+                        false => self.contents_of(*step),
+                    });
+                }
+                None if call.stage.is_open() && self.is_dropped(*step) => {
+                    found.insert(*step, self.contents_of(*step));
+                }
+                Some(_) | None => {}
+            }
+        }
+        let start = record.unfinished.latest_start(content);
+        found.extend(start.map(|start| (start, self.contents_of(start))));
+        found
+    }
+
+    /// The earlier equal calls inside which an at-most-once call stands, oldest first.
+    fn obstacles(
+        &self,
+        record: &Workflow,
+        new: &Request,
+        content: &str,
+        now: Timestamp,
+    ) -> Vec<Obstacle> {
+        let obstacle = |(call, contents): (StepIndex, Contents)| {
+            let is_waived = !record.calls.get(&call)?.counts_against(&new.site);
+            let counts = !is_waived && self.is_recently_unfinished(record, call, now);
+            let (stands, inside) = counts.then(|| self.strongest(&contents)).flatten()?;
+            let ruling = may_begin(Occasion::EqualCallAround, as_earlier(stands));
+            Some(Obstacle {
+                call,
+                inside,
+                ruling,
+            })
+        };
+        let equals = self.unfinished_equals(record, content).into_iter();
+        let mut obstacles = Vec::from_iter(equals.filter_map(obstacle));
+        if !obstacles.is_empty() && is_start(new.kind, &new.site.target) && has_key(&new.input) {
+            obstacles.clear();
+        }
+        obstacles
+    }
+
+    /// Whether a call was dropped and still runs, or has ended within the last hour by a drop or an error. For a start,
+    /// this is about its run, which counts as dropped when the function has stopped waiting for its result.
+    fn is_recently_unfinished(&self, record: &Workflow, call: StepIndex, now: Timestamp) -> bool {
+        let (is_unfinished, ended_at) = match (self.started_run(call), self.sighting(call)) {
+            (None, _) => {
+                let ended_at = self.step(call).and_then(|state| state.completed_at);
+                (self.is_unfinished(call), ended_at)
+            }
+            (Some(_), Some(seen)) => {
+                let wait = record.unfinished.wait_for(call);
+                let is_given_up = wait.is_some_and(|wait| self.is_unfinished(wait));
+                (seen.failed || is_given_up, seen.ended_at)
+            }
+            (Some(_), None) => (false, None),
+        };
+        is_unfinished && ended_at.is_none_or(|at| now.since(at) <= limits::RECENT_EFFECT)
+    }
+
+    /// The hold of a new call, if there are any obstacles. One answer of a person is about all of them.
+    fn hold_for(&self, new: &Request, obstacles: &[&Obstacle]) -> Option<Divergence> {
+        let reason = format!(
+            "{}, and a call with reconcile stands in {}; \"repeat\" may make that call again",
+            self.describe_repeat(new, obstacles.first()?),
+            self.place_of(obstacles.first()?),
+        );
+        let replaced = Vec::from_iter(obstacles.iter().map(|it| it.call));
+        Some(Divergence {
+            reason: reason.into(),
+            call: Some(new.shown()),
+            error: None,
+            recorded: self.shown_calls(replaced.iter()),
+            replaced,
+            passed: Vec::new(),
+            // The earlier call has no result that `keep` could hand to the new one.
+            may_keep: false,
+            unmet: None,
+        })
+    }
+
+    fn warning_of_repeat(&self, new: &Request, obstacle: &Obstacle) -> String {
+        format!(
+            "{}, and an at-most-once call stands in {}; check whether its effect has happened twice, and give it \
+             reconcile, so that such a call is held",
+            self.describe_repeat(new, obstacle),
+            self.place_of(obstacle),
+        )
+    }
+
+    fn describe_repeat(&self, new: &Request, obstacle: &Obstacle) -> String {
+        let (target, earlier) = (&new.site.target, self.name_of(obstacle.call));
+        format!(
+            "the function calls {target} again after the equal call {earlier} gave it no result"
+        )
+    }
+
+    /// Where people find the call that stands.
+    fn place_of(&self, obstacle: &Obstacle) -> String {
+        match self.other_run(obstacle.inside) {
+            Some(run) => format!("its run {run}"),
+            None => format!("it ({})", self.name_of(obstacle.inside)),
+        }
+    }
+}
+
+/// A call that stands, as [`may_begin`] has to know it. The ruling is the same whether it runs, is done or is in doubt.
+fn as_earlier(stands: Standing) -> Earlier {
+    let safeguard = match stands {
+        Standing::Nothing => Safeguard::None,
+        Standing::AtMostOnce => Safeguard::AtMostOnce,
+        Standing::Reconcile => Safeguard::Reconcile,
+    };
+    let state = EffectState::Done;
+    Earlier { state, safeguard }
+}
