@@ -71,16 +71,16 @@ impl RunState {
             if self.must_read_earlier_turns() {
                 Box::pin(self.read_earlier_turns()).await?;
             }
+            let other_runs = self.runs_to_read();
+            if !other_runs.is_empty() {
+                Box::pin(self.read_other_runs(other_runs)).await;
+            }
             if self.term.is_over() {
                 self.leave();
                 return Ok(());
             }
             if self.run.rehearsed().is_some() {
                 Box::pin(self.lend_source()).await;
-            }
-            let other_runs = self.runs_to_read();
-            if !other_runs.is_empty() {
-                Box::pin(self.read_other_runs(other_runs)).await;
             }
             let effects = self.take_turn();
             self.count_memory();

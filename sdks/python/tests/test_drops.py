@@ -396,6 +396,26 @@ def test_a_retried_run_gives_a_call_that_has_timed_out_another_chance(server: cr
     assert run.result() == "slow"
 
 
+@pytest.mark.parametrize("caller", ["step", "function"])
+def test_the_next_attempt_continues_a_workflow_that_has_timed_out(server: crane.testing.Server, caller: str):
+    async def buy() -> None:
+        task = asyncio.create_task(purchase())
+        await crane.current().call(reach, "booked")
+        try:
+            await asyncio.wait_for(task, 3000 if gates["timed out"].is_set() else 0.01)
+        except asyncio.TimeoutError:
+            gates["timed out"].set()
+            raise crane.Transient("too slow", retry_after=0.01) from None
+
+    async def program(_: crane.Flow):
+        await (crane.step(buy) if caller == "step" else buy)()
+
+    run = start(program)
+    gates["timed out"].wait()
+    run.signal("pay")
+    assert (run.result(), seen) == (None, ["booked", "paid"])
+
+
 def test_a_loop_that_cancels_all_its_tasks_drops_nothing(server: crane.testing.Server):
     other, serving = crane.Worker(server.url, grace=0), list[Any]()
 

@@ -3,7 +3,7 @@
 import assert from 'node:assert/strict'
 import { once } from 'node:events'
 import { describe, it } from 'node:test'
-import { current, type Flow, step, transaction, Worker } from 'crane-runtime'
+import { current, type Flow, step, transaction, Transient, Worker } from 'crane-runtime'
 import { z } from 'zod'
 import { caught, prepare, until } from './flows.js'
 import { isOpen, open, pass, passage, unlock } from './gates.js'
@@ -134,6 +134,18 @@ describe('the loser of ctx.race', options, () => {
       assert.deepEqual(seen(id), ['aborted'])
     })
   }
+
+  it('continues, if the next attempt of its step asks for it', async () => {
+    const body = async (ctx: Flow) => {
+      const call = order({ id: 'again' })
+      if (isOpen('again may end')) return call
+      await ctx.race([call, pass('again begun')])
+      open('again may end')
+      throw new Transient('too slow', { retryAfter: 10 })
+    }
+    await run((ctx) => ctx.run('outer', () => body(ctx)))
+    assert.deepEqual(seen('again'), ['charged', 'shipped'])
+  })
 
   it('leaves the run alone whose result it has waited for', async () => {
     const other = await idle.start()

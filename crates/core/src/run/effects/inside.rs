@@ -21,6 +21,8 @@ use crate::tool::{ErrorKind, ToolError};
 pub(in crate::run) struct Contents {
     /// The most protected call of this run that stands there.
     pub(in crate::run) call: Option<(Standing, StepIndex)>,
+    /// Whether an at-most-once call of this run is in doubt there.
+    pub(in crate::run) has_doubt: bool,
     /// The child runs and started runs there, each with its step, the latest first.
     pub(in crate::run) other_runs: Vec<(StepIndex, RunId)>,
 }
@@ -77,6 +79,7 @@ impl Run {
             }
             let own = Some((self.standing_of_call(step), step));
             contents.call = (contents.call).max(own.filter(|it| it.0 > Standing::Nothing));
+            contents.has_doubt |= self.is_once_and_in_doubt(step);
             let other = self.other_run(step).map(|run| (step, run));
             contents.other_runs.extend(other);
             to_visit.extend(self.steps_directly_inside(step));
@@ -95,6 +98,11 @@ impl Run {
             Safeguard::AtMostOnce => Standing::AtMostOnce,
             Safeguard::Reconcile => Standing::Reconcile,
         }
+    }
+
+    /// Whether the step is an at-most-once call that is in doubt.
+    fn is_once_and_in_doubt(&self, step: StepIndex) -> bool {
+        self.safeguard(step) >= Safeguard::AtMostOnce && self.effect_state(step).is_in_doubt()
     }
 
     /// The steps of a group, a loop, an agent or a workflow, or the calls that a local call has made.

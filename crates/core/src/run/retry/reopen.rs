@@ -63,7 +63,12 @@ impl Run {
         let part = self.facts.graph.part_of(step);
         let workflow = self.parent_of(step).filter(|_| self.part(part).is_over)?;
         let plan = self.plan.clone()?;
-        self.reopen_part(&plan, part, Round(self.round.0.max(2) - 1));
+        // A call that was dropped last ran in this round, and any other in an earlier one.
+        let ended = match self.is_left_for_next_attempt(step) {
+            true => self.round,
+            false => Round(self.round.0.max(2) - 1),
+        };
+        self.reopen_part(&plan, part, ended);
         if let Some(group) = self.facts.groups.get_mut(&workflow) {
             group.open += 1;
         }
@@ -125,6 +130,7 @@ impl Run {
             let count = |parts: usize| u32::try_from(parts).unwrap_or(u32::MAX);
             *group = Group {
                 open: count(open.len()),
+                is_continued: ended == self.round,
                 // Completed iterations do not count against the loop's limit in the new round.
                 turns_before: count(begun - open.len()),
                 items: group.items.take(),

@@ -19,6 +19,8 @@ pub(in crate::run) struct Cancelling {
     pub(in crate::run) is_interruptible: bool,
     /// Whether its caller has cancelled it after it had begun. A retry of the run that reopens the call clears this.
     pub(in crate::run) is_dropped: bool,
+    /// Whether the attempt that dropped it has failed, so that the caller's next attempt may continue it.
+    pub(in crate::run) may_continue: bool,
 }
 
 /// The latest signal that a function was given.
@@ -91,11 +93,17 @@ impl Run {
     }
 
     /// Whether a call that had begun was cancelled by a drop or an interruption. For its function it has ended, so that
-    /// no replay can start it again.
+    /// no replay can start it again, unless it is left for its caller's next attempt.
     pub(in crate::run) fn is_cut_off(&self, step: StepIndex) -> bool {
         let was_interrupted = || self.is_interruptible(step) && self.last_attempt(step).0 > 0;
         self.status_of(step) == Some(StepStatus::Cancelled)
             && (self.is_dropped(step) || was_interrupted())
+            && !self.cancelling(step).may_continue
+    }
+
+    /// Whether a drop has stopped this call, and the next attempt of its caller may continue it.
+    pub(in crate::run) fn is_left_for_next_attempt(&self, step: StepIndex) -> bool {
+        self.status_of(step) == Some(StepStatus::Cancelled) && self.cancelling(step).may_continue
     }
 
     /// Whether this is a wait for a signal that ends only when its function is ready for the next one.

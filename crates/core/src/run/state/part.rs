@@ -56,6 +56,8 @@ pub(in crate::run) struct Group {
     pub(in crate::run) cause: Option<StepIndex>,
     /// Nothing new begins in it.
     pub(in crate::run) is_stopped: bool,
+    /// Whether it has ended once in this round already, and was then continued after a drop.
+    pub(in crate::run) is_continued: bool,
     /// The number of iterations that completed before the last retry. They no longer count against the limit.
     pub(in crate::run) turns_before: u32,
     /// The items of a `for_each`.

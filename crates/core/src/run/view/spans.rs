@@ -67,8 +67,10 @@ impl Run {
     fn step_span(&self, step: StepIndex, record: &Record, earlier: &[Record]) -> Option<Span> {
         let (state, id) = (self.step(step)?, &self.definition(step)?.id);
         let (leaf, mut cost) = (SpanKey::EndedBy(record.seq), None);
-        let (key, start, operation, outcome) = if self.facts.groups.contains_key(&step) {
-            // A step with steps inside has one span for each round, which is the parent of their spans.
+        let (key, start, operation, outcome) = if let Some(group) = self.facts.groups.get(&step) {
+            // A step with steps inside has one span for each round, which is the parent of their spans. If it continues
+            // after a drop, that span has been exported, so the rest gets another.
+            let first = SpanKey::Group(self.round, step);
             let outcome = end_of_step(&record.event)?;
             let operation = match self.driver(step) {
                 Some(driver) => driver.operation(id),
@@ -76,7 +78,7 @@ impl Run {
             };
             cost = self.cost_so_far(Some(step));
             (
-                SpanKey::Group(self.round, step),
+                if group.is_continued { leaf } else { first },
                 state.started_at.unwrap_or(record.at),
                 operation,
                 outcome,

@@ -424,6 +424,7 @@ impl<'l> Deciding<'_, 'l> {
             match record.calls.get(&step).zip(self.run.recorded_call(step)) {
                 _ if self.run.has_returned_signal(step) => false,
                 _ if self.run.assumed_result(step).is_some() => true,
+                _ if self.run.is_left_for_next_attempt(step) => true,
                 Some((state, call)) if state.stage == Stage::Ended => !ahead.contains(&call.id),
                 Some((state, call)) if state.stage == Stage::Ready => !ignored.contains(&call.id),
                 _ => false,

@@ -9,6 +9,7 @@ mod code;
 mod drops;
 mod end_order;
 mod equal_calls;
+mod next_attempt;
 mod provider_errors;
 mod proxied;
 mod questions;

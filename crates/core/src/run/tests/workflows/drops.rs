@@ -232,3 +232,106 @@ fn a_call_that_must_not_be_cut_off_cannot_be_interruptible() {
         assert!(message.contains("options.interruptible"), "{message}");
     }
 }
+
+/// A run whose step `pack` has called an inner workflow, which has begun a payment.
+fn packing() -> Flow {
+    let mut flow = Flow::dropping();
+    flow.say(json!({"calls": [local("a", "pack")]}));
+    flow.say(json!({"calls": [member(inner(), "parent", "a")]}));
+    flow.say_as(NESTED, json!({"calls": [once("p", "pay")]}));
+    flow
+}
+
+const NESTED: &str = "order.pack.1.child.1";
+
+#[test]
+fn the_next_attempt_of_a_step_continues_a_dropped_workflow_and_does_not_pay_again() {
+    let (drop, failure) = (json!(["c"]), json!([raised("a", "transient")]));
+    let orders = [
+        vec![json!({"drop": drop, "results": failure})],
+        vec![json!({"drop": drop}), json!({"results": failure})],
+    ];
+    for (entries, has_paid_before) in orders.iter().flat_map(|it| [(it, true), (it, false)]) {
+        let (mut flow, paid) = (packing(), json!({"results": [done("p")]}));
+        if has_paid_before {
+            flow.say_as(NESTED, paid.clone());
+        }
+        entries.iter().for_each(|entry| _ = flow.say(entry.clone()));
+        if !has_paid_before {
+            flow.say_as(NESTED, paid);
+        }
+        let item = flow.item("c");
+        assert!(item["again"] == true && item["error"].is_null(), "{item}");
+
+        flow.pass(1);
+        flow.say(json!({"calls": [local("a", "pack")]}));
+        flow.say(json!({"calls": [member(inner(), "parent", "a")]}));
+        let answer = flow.say_as(NESTED, json!({"calls": [once("p", "pay")]}));
+        assert!(answer["start"].is_null(), "{answer}");
+        flow.say_as(NESTED, json!({"end": {"output": 7}}));
+        assert_eq!(flow.item("c")["output"], 7);
+        flow.say(json!({"results": [{"id": "a", "attempt": 2}], "end": {}}));
+        assert_eq!(flow.view()["status"], "completed");
+    }
+}
+
+#[test]
+fn a_dropped_workflow_whose_payment_has_ended_in_doubt_stays_cut_off() {
+    let mut flow = packing();
+    flow.say(json!({"drop": ["c"], "results": [raised("a", "transient")]}));
+    flow.say_as(NESTED, json!({"results": [raised("p", "transient")]}));
+    assert_eq!(flow.item("c")["error"]["kind"], "permanent");
+}
+
+#[test]
+fn a_suspended_function_is_woken_when_the_call_that_it_wants_to_continue_has_stopped() {
+    let mut flow = Flow::dropping();
+    flow.say(json!({"calls": [inner()]}));
+    flow.say_as(INNER, json!({"calls": [once("p", "pay")]}));
+    flow.say(json!({"drop": ["c"], "end": {"error": {"kind": "transient"}}}));
+    flow.pass(1);
+    flow.say(json!({}));
+    flow.say(json!({"suspend": true}));
+    assert_eq!(flow.status("order:code"), StepStatus::Waiting);
+    flow.say_as(INNER, json!({"results": [done("p")]}));
+    assert_eq!(flow.item("c")["again"], true);
+}
+
+#[test]
+fn the_next_attempt_of_a_function_makes_an_interrupted_step_again() {
+    let (mut flow, call) = (Flow::dropping(), interruptible(local("a", "look")));
+    flow.say(json!({"calls": [call]}));
+    flow.say(json!({"drop": ["a"]}));
+    flow.say(json!({"end": {"error": {"kind": "transient"}}}));
+    flow.pass(1);
+    assert_eq!(flow.say(json!({"calls": [call]}))["start"][0]["attempt"], 2);
+    flow.say(json!({"drop": ["a"]}));
+    assert_eq!(flow.item("a")["error"]["kind"], "permanent");
+}
+
+#[test]
+fn the_next_attempt_of_a_function_retries_a_dropped_child() {
+    let (mut flow, call) = (Flow::dropping(), option(inner(), "child_runs", json!(true)));
+    flow.say(json!({"calls": [call]}));
+    flow.say(json!({"drop": ["c"], "end": {"error": {"kind": "transient"}}}));
+    let (step, child) = (
+        flow.bench.index(INNER),
+        flow.bench.run.child(flow.bench.index(INNER)),
+    );
+    let stopped = crate::run::ChildOutcome {
+        end: crate::event::ChildEnd::default(),
+        result: Err(ToolError::permanent("cancelled")),
+        detail: None,
+        approvers: None,
+        miss: None,
+    };
+    let report = crate::run::ChildReport::Ended(Box::new(stopped));
+    flow.turn([Input::ChildReported(step, flow.bench.run.seq, report)]);
+    flow.pass(1);
+    flow.say(json!({"calls": [call]}));
+    let ordered = flow.last.effects.iter().find_map(|effect| match effect {
+        Effect::OrderChild(_, it) => Some((Some(it.run), it.order.attempt, it.order.command)),
+        _ => None,
+    });
+    assert_eq!(ordered, Some((child, Attempt(2), Ordered::Run)));
+}

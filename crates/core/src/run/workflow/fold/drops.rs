@@ -21,6 +21,7 @@ impl Run {
         if let Some(record) = self.record_mut(workflow) {
             record.has_dropped = true;
         }
+        self.leave_if_caller_has_failed(step);
         self.stop(self.facts.graph.part_of(step));
         self.trim_ready();
     }

@@ -141,6 +141,9 @@ impl Run {
             return;
         };
         self.admit(self.facts.graph.part_of(step), at);
+        if let Some(call) = self.call_state_mut(step) {
+            call.cancelling.may_continue = false;
+        }
         self.begin_question(step);
         self.note_maker(workflow, step, self.seq);
         self.note_asked(step);
@@ -197,7 +200,8 @@ impl Run {
             return;
         };
         if executor == Executor::Function {
-            return self.track_code(workflow, step);
+            self.track_code(workflow, step);
+            return self.leave_dropped_calls(workflow, step, at);
         }
         if self.status_of(step) == Some(StepStatus::Cancelled) {
             let part = self.facts.graph.part_of(step);
@@ -205,9 +209,11 @@ impl Run {
             // go on, and could never end while one of its parts is open.
             self.stop(part);
             self.close_part(part);
+            self.keep_cut_off_if_in_doubt(step);
         }
         if executor == Executor::Local {
             self.track_local(workflow, step);
+            self.leave_dropped_calls(workflow, step, at);
         }
         self.restage(workflow, step, at);
     }
@@ -322,7 +328,7 @@ impl Run {
     }
 
     /// Starts the next attempt of a suspended function if one of its calls has ended or has a result to check, or a
-    /// local call can start.
+    /// call can start or continue.
     fn wake(&mut self, workflow: StepIndex, step: StepIndex, stage: Stage, at: Timestamp) {
         let code = self
             .record(workflow)
@@ -340,7 +346,8 @@ impl Run {
         if let Some(code) = code.filter(is_suspended)
             && (stage == Stage::Ended
                 || stage == Stage::Ready && is_awaited()
-                || self.assumed_result(step).is_some())
+                || self.assumed_result(step).is_some()
+                || self.is_left_for_next_attempt(step))
         {
             self.move_step(code, at, |run| run.resume_code(code));
         }

@@ -21,7 +21,9 @@ impl Run {
 
     /// Whether a call was dropped or has failed, so that its caller has no result.
     pub(in crate::run::workflow) fn is_unfinished(&self, step: StepIndex) -> bool {
-        self.is_dropped(step) || self.status_of(step) == Some(StepStatus::Failed)
+        self.is_dropped(step)
+            || self.is_left_for_next_attempt(step)
+            || self.status_of(step) == Some(StepStatus::Failed)
     }
 
     /// Whether a workflow, an agent, a plan or a wait for a run has completed, and an at-most-once call may stand in it.

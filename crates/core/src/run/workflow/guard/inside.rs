@@ -93,7 +93,7 @@ impl Run {
                         false => self.contents_of(*step),
                     });
                 }
-                None if call.stage.is_open() && self.is_dropped(*step) => {
+                None if call.stage != Stage::Ended && self.is_unfinished(*step) => {
                     found.insert(*step, self.contents_of(*step));
                 }
                 Some(_) | None => {}
@@ -154,7 +154,7 @@ impl Run {
         let reason = format!(
             "{}, and a call with reconcile stands in {}; \"repeat\" may make that call again",
             self.describe_repeat(new, obstacles.first()?),
-            self.place_of(obstacles.first()?),
+            self.where_it_stands(obstacles.first()?),
         );
         let replaced = Vec::from_iter(obstacles.iter().map(|it| it.call));
         Some(Divergence {
@@ -175,7 +175,7 @@ impl Run {
             "{}, and an at-most-once call stands in {}; check whether its effect has happened twice, and give it \
              reconcile, so that such a call is held",
             self.describe_repeat(new, obstacle),
-            self.place_of(obstacle),
+            self.where_it_stands(obstacle),
         )
     }
 
@@ -187,7 +187,7 @@ impl Run {
     }
 
     /// Where people find the call that stands.
-    fn place_of(&self, obstacle: &Obstacle) -> String {
+    fn where_it_stands(&self, obstacle: &Obstacle) -> String {
         match self.other_run(obstacle.inside) {
             Some(run) => format!("its run {run}"),
             None => format!("it ({})", self.name_of(obstacle.inside)),

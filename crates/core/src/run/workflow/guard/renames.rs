@@ -30,13 +30,11 @@ use crate::plan::Step;
 use crate::run::Run;
 use crate::run::effects::{Earlier, EffectState, Occasion, Ruling, Safeguard, may_begin};
 use crate::run::machine::report::cancelled;
+use crate::run::state::started_runs;
 use crate::run::state::workflows::{CallState, ReferenceUse, Slot, Stage, Workflow};
 use crate::run::workflow::entry::{CutShort, Deciding};
 use crate::run::workflow::request::{Reader, Request};
 use crate::workflow::{IfChanged, WorkflowEntry};
-
-/// The target of the local call with which an SDK starts a run. Its input has the run's under `input`.
-const START: &str = "start_run";
 
 /// The unreached at-most-once calls that other code has made.
 #[derive(Default)]
@@ -264,7 +262,7 @@ impl Protected {
 
 impl Candidate<'_> {
     fn is_start(&self) -> bool {
-        self.request.site.target.as_str() == START
+        started_runs::is_start(self.request.kind, &self.request.site.target)
             && self.request.input.to_value()["workflow"].is_string()
     }
 
