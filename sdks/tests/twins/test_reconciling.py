@@ -146,7 +146,7 @@ def test_ordered_repeat_takes_what_one_more_look_finds(sdk: Sdk, payer: str):
     assert (run.result(), len(bank.paid), sdk.settled(run)) == (8, 1, ["reconciled"])
 
 
-@pytest.mark.parametrize("payer", ["unsure", "tool"])
+@both
 def test_assumed_result_of_another_type_opens_the_question_again(sdk: Sdk, payer: str):
     bank, server = sdk.bank, sdk.server
     bank.answers = [LOST]
