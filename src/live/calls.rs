@@ -126,7 +126,7 @@ pub(super) fn sentence(
     paint: Paint,
 ) -> Option<String> {
     let cut = |text: &str| one_line(text, ERROR_CHARS);
-    // Once a person is asked, the call is looked up every hour for weeks, and only a change deserves a line.
+    // Once a person is asked, the call is looked up every hour for weeks, and those look-ups get no lines.
     let is_asked = run.doubt(step).is_some_and(|it| it.open_since().is_some());
     Some(match record.event.added_event()? {
         AddedEvent::CallInDoubt { error, .. } => {

@@ -34,7 +34,7 @@ const CHOICES = {
   },
   repeat: {
     verb: "Repeat the call",
-    consequence: 
+    consequence:
       "Unless one more look-up finds it, the call is made again with a new reference. If the first one still arrives, both take effect.",
   },
   fail: {

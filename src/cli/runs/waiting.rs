@@ -182,6 +182,9 @@ pub(super) fn doubts(run: &Run) -> impl Iterator<Item = String> {
         let (address, doubt) = (run.address(step)?, run.doubt(step)?);
         Some(match calls::outcome_question(run, step) {
             Some(question) => format!("\n{address} asks: {question}"),
+            None if doubt.is_answered() => format!(
+                "\n{address} has an answer, which waits for one more look-up or for its workflow's check"
+            ),
             None => {
                 let problem = doubt
                     .problem
