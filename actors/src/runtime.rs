@@ -6,6 +6,7 @@ mod children;
 mod commands;
 mod concurrency;
 mod digests;
+mod doubts;
 mod erasing;
 mod evaluations;
 mod follow_links;
@@ -37,6 +38,9 @@ mod tools;
 pub(crate) mod transcript;
 mod updates;
 mod waits;
+
+#[doc(hidden)]
+pub use doubts::UndoOrder;
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -161,6 +165,7 @@ impl Runtime {
         drop(held_back);
         if restore == Restore::All {
             crate::jobs::rewinds::start_waking(&services, &shards);
+            crate::jobs::doubts::start_visiting(&services, &shards);
         }
         let node = Mailbox::new(node, &services.metrics.kind(ActorKind::Node).depth);
         Ok(Self {

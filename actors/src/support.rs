@@ -18,3 +18,4 @@ pub(crate) mod services;
 pub(crate) mod shared_rows;
 pub mod supervised;
 pub(crate) mod term;
+pub(crate) mod visits;

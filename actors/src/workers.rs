@@ -19,12 +19,14 @@
 pub(crate) mod bodies;
 pub(crate) mod catalog;
 mod crossed_caps;
+pub(crate) mod doubt_records;
 mod entries;
 mod files;
 mod held;
 mod hiding;
 pub(crate) mod intake;
 pub mod late;
+pub(crate) mod late_look_ups;
 pub(crate) mod late_warnings;
 pub(crate) mod look_ups;
 mod needed;

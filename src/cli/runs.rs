@@ -18,6 +18,7 @@ mod send;
 mod settle;
 mod show;
 pub(super) mod summaries;
+mod undo;
 mod waiting;
 
 use clap::Subcommand;
@@ -83,7 +84,7 @@ pub(super) enum Command {
     /// End the run's next sleep, timeout of a wait, or backoff now
     SkipTimer(One),
     /// Repeat the undos of a failed or cancelled run that have failed, or start those that it keeps back
-    Undo(control::Undo),
+    Undo(undo::Undo),
     /// Continue a failed or cancelled run; completed steps do not run again
     ///
     /// A call that got no answer may have had its effect. It is repeated with the same idempotency key.

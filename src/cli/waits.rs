@@ -28,7 +28,7 @@ pub(super) const REASON_CHARS: usize = 40;
     With -o ids each line has the id of a run and the address of the step that waits."
 )]
 pub(super) struct Arguments {
-    /// Only waits of this kind: approval, ask, signal, held (a workflow whose code has changed; also called diverged) or outcome (a call in doubt); may be repeated, or separated by commas
+    /// Only waits of this kind: approval, ask, signal, held (a workflow whose code has changed; also called diverged) or outcome (every call in doubt, also of runs that have ended); may be repeated, or separated by commas
     #[arg(long, value_name = "KIND", value_delimiter = ',', value_parser = kind)]
     kind: Vec<WaitKind>,
 
@@ -80,7 +80,11 @@ pub(super) async fn run(arguments: Arguments) -> Result<u8, Failure> {
     };
     let target = arguments.place.find()?;
     let read = target.open(Access::Read, async |connection| {
-        let (listed, next) = match (connection.client.listed_waits(&query).await, &query.before) {
+        let page = match query.kinds.contains(&OpenWaits::OUTCOME) {
+            true => connection.client.waits_with_all_doubts(&query).await,
+            false => connection.client.listed_waits(&query).await,
+        };
+        let (listed, next) = match (page, &query.before) {
             (Err(error), Some(text)) if error.detail("parameter") == Some("before".to_owned()) => {
                 let problem = format!("invalid --before {text}; copy it from the end of a list");
                 return Err(Failure::usage(problem));

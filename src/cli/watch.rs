@@ -23,7 +23,8 @@ use crate::live::names;
 use crate::output;
 
 pub(super) use advice::{
-    print_late_results, print_unknown_calls, returned_undo, unknown_outcomes, with_flags,
+    print_late_results, print_unknown_calls, print_withheld_undos, returned_undo, unknown_outcomes,
+    with_flags,
 };
 pub(super) use answers::{how_to_answer, how_to_decide, how_to_signal};
 pub(super) use children::BlockingChildren;
@@ -120,6 +121,16 @@ pub(super) fn how_to_settle(id: RunId, step: &Address, option: &str) -> String {
     format!(
         "if {step} had its effect: {answer} --assume JSON   (its output)\n\
          if it had none, and can have none any more: {answer} --repeat   (or --fail)"
+    )
+}
+
+/// The commands that settle a call that has ended in doubt, which no answer can repeat.
+pub(super) fn how_to_settle_ended(id: RunId, step: &Address, option: &str) -> String {
+    let (word, option) = (quoted_word(step), sender_option(option));
+    let answer = format!("crane runs answer {id} {word}{option}");
+    format!(
+        "if {step} had its effect: {answer} --assume JSON   (its output)\n\
+         if it had none, and can have none any more: {answer} --fail"
     )
 }
 

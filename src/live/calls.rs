@@ -60,6 +60,10 @@ pub(crate) fn outcome(call: &OutcomeQuestion) -> String {
             Some(call.error.clone()),
         ),
         ("last look-up", call.problem.clone()),
+        (
+            "found, which may be the effect of another run",
+            call.found.as_ref().map(ToString::to_string),
+        ),
         ("late result", late),
         (
             "result type",
@@ -149,6 +153,10 @@ pub(super) fn sentence(
         AddedEvent::CallSettled { how, .. } => match &record.by {
             Some(by) => format!("{} by {}", settled(how), cut(by)),
             None => settled(how).to_owned(),
+        },
+        AddedEvent::CallSettledLate { how, .. } => match &record.by {
+            Some(by) => format!("{} by {} after its end", settled(how), cut(by)),
+            None => format!("{} after its end", settled(how)),
         },
         AddedEvent::BodyReturned { .. } => {
             "has returned late, so its undo gets the output".to_owned()

@@ -134,6 +134,16 @@ pub trait Runs: fmt::Debug + Send + Sync + 'static {
     /// Ends a run without undos; succeeds as well when the run has ended already, or is gone.
     fn abort(&self, id: RunId) -> BoxFuture<'_, Result<(), Unreached>>;
 
+    /// Reopens a run for the undos that it has left, unless it was reopened since it ended in this round.
+    #[doc(hidden)]
+    fn resume_undos(
+        &self,
+        _id: RunId,
+        _round: crane_core::Round,
+    ) -> BoxFuture<'_, Result<(), Unreached>> {
+        Box::pin(std::future::ready(Ok(())))
+    }
+
     /// Cancels a run; succeeds as well when the run has ended already.
     fn cancel(&self, id: RunId) -> BoxFuture<'_, Result<(), Unreached>>;
 }

@@ -7,7 +7,7 @@ use std::fmt;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
-use crane_core::run::Precondition;
+use crane_core::run::{DoubtRecord, Precondition};
 use crane_core::{Run, limits};
 use tokio::sync::oneshot;
 
@@ -24,6 +24,8 @@ pub(crate) struct Viewer {
     is_decided: Option<Arc<AtomicBool>>,
     /// A condition that the run must meet, or else it refuses the input that the viewer comes with.
     pub(crate) precondition: Option<Precondition>,
+    /// What is stored beside the run about its calls in doubt, which it must know before it takes that input.
+    pub(crate) records: Vec<DoubtRecord>,
 }
 
 impl Viewer {
@@ -42,6 +44,7 @@ impl Viewer {
             look: Box::new(look),
             is_decided: None,
             precondition: None,
+            records: Vec::new(),
         };
         (viewer, shown)
     }

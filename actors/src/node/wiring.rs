@@ -50,6 +50,7 @@ pub(crate) fn services(mut options: Options) -> Result<Services, StartError> {
         notifier: Notifier::new(store.clone(), &options.limits),
         queues: Default::default(),
         threads: Default::default(),
+        ended_doubts: Default::default(),
         schedules_changed: Default::default(),
         runs: Default::default(),
     };

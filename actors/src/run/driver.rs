@@ -8,6 +8,7 @@ use crane_core::run::view::Digest;
 use crane_core::run::{Command, Effect, Phase, Rejected, Rest, SlotRule};
 use crane_core::workflow::Answer;
 use crane_core::{Limits, Run, RunStatus, limits};
+use crane_store::ClusterFeature;
 use crane_store::Error;
 use ractor::ActorProcessingErr;
 
@@ -111,6 +112,7 @@ impl RunState {
     /// Decides what has arrived, and returns the effects that need not wait for the disk.
     pub(super) fn take_turn(&mut self) -> Vec<Effect> {
         let count = self.queue.len().min(limits::TURN_INPUTS);
+        self.pass_on_records(count);
         self.check_preconditions(count);
         self.admit_entries(count);
         self.keep_requests(count);
@@ -122,6 +124,7 @@ impl RunState {
             self.run.use_rewinds(&marks);
         }
         (self.run).watch_bodies(|| ReportedBodies::of(&self.services));
+        (self.run).let_doubts_outlive(|| self.services.may_use_now(ClusterFeature::Drops));
         let nothing_starts;
         let limits = if self.may_start() {
             &self.services.limits
@@ -178,6 +181,17 @@ impl RunState {
             self.set_alarm();
         }
         turn.effects
+    }
+
+    /// Lets the run learn the records about its calls in doubt that come with the first `count` inputs.
+    fn pass_on_records(&mut self, count: usize) {
+        for queued in self.queue.iter_mut().take(count) {
+            if let Reply::Verdict(viewer) = &mut queued.reply
+                && !viewer.records.is_empty()
+            {
+                self.run.learn(std::mem::take(&mut viewer.records));
+            }
+        }
     }
 
     /// Of the first `count` inputs, those that somebody waits for or that may have to be repeated; most turns have none.
@@ -459,6 +473,10 @@ impl RunState {
         }
         self.ending = Ending::RunEnded;
         self.report_to_keepers();
+        if self.run.may_have_work_after_end() {
+            let now = self.services.clock.now();
+            self.services.ended_doubts.plan(self.run.id, now, 0);
+        }
         if let Some(digest) = Digest::of(&self.run) {
             self.services.store.put_digest(digest);
         }

@@ -1,6 +1,7 @@
 //! Checks the preconditions of commands: a sender can demand that a command apply only if the run is still in the state
 //! that the sender saw. `Certain` demands that no call has an uncertain outcome, and that the run has neither ended nor
-//! been reopened (begun a new *round*) since the sender checked. `NoDoubt` demands that no call is in doubt.
+//! been reopened (begun a new *round*) since the sender checked. `NoDoubt` demands that no call is in doubt,
+//! and `EndedIn` that the run has not been reopened.
 
 use crane_core::run::{Command, Precondition, Rejected};
 
@@ -16,8 +17,8 @@ impl RunState {
             let Some(precondition) = queued.precondition() else {
                 continue;
             };
-            let is_for_round = matches!(precondition, Precondition::Certain { .. });
-            // Only one `Certain` command is accepted per turn. It may reopen the run, and the sender of a second one
+            let is_for_round = precondition != Precondition::NoDoubt;
+            // Only one command for a round is accepted per turn. It may reopen the run, and the sender of a second one
             // has not seen that.
             if precondition.holds_for(&self.run) && !(is_for_round && may_reopen) {
                 has_any = true;
@@ -32,7 +33,7 @@ impl RunState {
         }
         if has_any {
             let rank = |queued: &Queued| match queued.precondition() {
-                Some(Precondition::Certain { .. }) => 0,
+                Some(Precondition::Certain { .. } | Precondition::EndedIn(_)) => 0,
                 Some(Precondition::NoDoubt) => 1,
                 None => 2,
             };

@@ -9,7 +9,7 @@ use std::pin::pin;
 use std::sync::Arc;
 
 use crane_core::run::{OutcomeCheck, Precondition, Rejected, Rest};
-use crane_core::{Json, Run, RunId, limits};
+use crane_core::{Json, Run, RunId, Seq, limits};
 use crane_store::tables::CHECKS as TABLE;
 use crane_store::{Receipt, RowWrite, Table, Write, checks_key, commit};
 use futures_util::{StreamExt as _, stream};
@@ -17,7 +17,7 @@ use serde_json::json;
 
 use super::{ChangeError, ReadError, Runtime};
 use crate::observe::activity::{AuditKind, AuditNote};
-use crate::workers::{late, late_warnings};
+use crate::workers::{doubt_records, late, late_warnings};
 
 impl Runtime {
     /// Records that a person has checked the unknown outcomes of an ended run; that is durable when this returns.
@@ -82,7 +82,7 @@ impl Runtime {
             comment,
             withdrawn,
         };
-        run.outcome_checks = self.stored_checks(&key).await?;
+        run.outcome_checks = doubt_records::checks(&self.services, &key).await?;
         while is_new(&run, &check) {
             let count = run.outcome_checks.len();
             // A withdrawal is allowed above the limit, which must not keep a run off the list of unknown outcomes.
@@ -125,12 +125,17 @@ impl Runtime {
                 Err(error) => return Err(error),
             }
         }
+        self.mark_certain(certain).await;
+        Ok(unchecked)
+    }
+
+    /// Takes runs out of the store's index of runs in doubt, unless they have changed since these events.
+    pub(super) async fn mark_certain(&self, certain: Vec<(RunId, Seq)>) {
         if !certain.is_empty()
             && let Err(error) = self.services.store.mark_certain(certain).await
         {
             tracing::warn!(%error, "cannot record which runs have no unknown outcome");
         }
-        Ok(unchecked)
     }
 
     /// Returns the check that is stored under `key` afterwards: another request may have been first.
@@ -147,7 +152,7 @@ impl Runtime {
             result: Json::from_value(&json!(check)),
         });
         commit(self.services.store.as_ref(), Write::Rows(write)).await?;
-        let stored = self.stored_check(key).await?;
+        let stored = doubt_records::check(&self.services, key).await?;
         if stored.as_ref() == Some(check) {
             let subject = format!("run {id}");
             let detail = match check.withdrawn {
@@ -163,7 +168,7 @@ impl Runtime {
         Ok(stored)
     }
 
-    /// A run with its late results, for a decision that must not overlook one.
+    /// A run with its late results and settlements, for a decision that must not overlook one.
     ///
     /// # Errors
     /// When the store fails, also if it has returned the run itself.
@@ -172,6 +177,8 @@ impl Runtime {
         let Some(mut run) = self.folded(id).await? else {
             return Ok(None);
         };
+        let records = doubt_records::read(&self.services, &run).await?;
+        run.learn(records);
         if run.may_have_late_results() {
             let results = late::read(&self.services, &run).await?;
             run.show_late_results(results);
@@ -179,9 +186,14 @@ impl Runtime {
         Ok(Some(run))
     }
 
-    /// Adds the checks, late results and late warnings of a run. If they cannot be read, the run is shown without them:
+    /// Adds the checks and the late settlements, results and warnings of a run.
+    /// If they cannot be read, the run is shown without them:
     /// it must stay readable in a cluster without a majority.
     pub(super) async fn with_check(&self, mut run: Run) -> Run {
+        match doubt_records::read(&self.services, &run).await {
+            Ok(records) => run.learn(records),
+            Err(error) => tracing::warn!(run_id = %run.id, %error, "cannot read late settlements"),
+        }
         if run.may_have_late_results() {
             match late::read(&self.services, &run).await {
                 Ok(results) => run.show_late_results(results),
@@ -195,7 +207,7 @@ impl Runtime {
             }
         }
         if run.needs_check() {
-            match self.stored_checks(&checks_key(&run)).await {
+            match doubt_records::checks(&self.services, &checks_key(&run)).await {
                 Ok(checks) => run.outcome_checks = checks,
                 Err(error) => {
                     tracing::warn!(run_id = %run.id, %error, "cannot read whether a run was checked");
@@ -203,24 +215,6 @@ impl Runtime {
             }
         }
         run
-    }
-
-    /// The checks of a round, oldest first.
-    async fn stored_checks(&self, key: &str) -> Result<Vec<OutcomeCheck>, ReadError> {
-        let mut checks = Vec::new();
-        while let Some(check) = self.stored_check(&numbered(key, checks.len())).await? {
-            checks.push(check);
-        }
-        Ok(checks)
-    }
-
-    async fn stored_check(&self, key: &str) -> Result<Option<OutcomeCheck>, ReadError> {
-        let table = Table::shared(TABLE);
-        let stored = self.services.store.receipt(&table, key).await?;
-        let check = stored.map(|json| serde_json::from_str(json.as_str()));
-        check
-            .transpose()
-            .map_err(|error| ReadError::Damaged(format!("invalid check {key}: {error}")))
     }
 }
 

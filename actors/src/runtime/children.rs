@@ -5,10 +5,12 @@
 use crane_core::run::{ChildOrder, ChildReport, Command, NewChild};
 use crane_core::{Address, Run, RunId};
 
+use super::commands::Change;
 use super::{ChangeError, Restore, Runtime};
 use crate::mail::queued::Queued;
 use crate::mail::submit::{Derived, Request, SubmitError, Terms};
 use crate::workers::bodies::ReportedBodies;
+use crate::workers::doubt_records;
 
 impl Runtime {
     /// Brings a child run into the state that its parent wants, creating it if necessary, and reports its state.
@@ -30,7 +32,13 @@ impl Runtime {
         };
         run.watch_bodies(|| ReportedBodies::of(&self.services));
         if run.is_changed_by(&order.order) {
-            run = self.change(id, order.to_command(), None).await?;
+            // An order that reopens the child depends on what has become of its calls in doubt.
+            let records = match run.status().is_ended() {
+                true => doubt_records::read(&self.services, &run).await?,
+                false => Vec::new(),
+            };
+            let change = Change::new(order.to_command(), None).knowing(records);
+            run = self.apply(id, change).await?;
         }
         if let Some(call) = run.renewed_call(order) {
             let renewed = Command::CallRenewed(Box::new(call));

@@ -7,7 +7,8 @@ use crane_core::approvers::IdentifiedSender;
 use crane_core::model::FixedArguments;
 use crane_core::plan::Finding;
 use crane_core::run::{
-    Command, Control, Precondition, Rejected, RetryOptions, RunMessage, Signal, SignalTo,
+    Command, Control, DoubtRecord, Precondition, Rejected, RetryOptions, RunMessage, Signal,
+    SignalTo,
 };
 use crane_core::workflow::signal_name;
 use crane_core::{Address, Json, Run, RunCommand, RunId};
@@ -18,6 +19,7 @@ use super::{ChangeError, ReadError, Runtime};
 use crate::mail::queued::{Queued, Reply};
 use crate::mail::shards::until_answered;
 use crate::mail::viewer::Viewer;
+use crate::workers::doubt_records::Informed;
 use crate::workers::upgrades::SIGNAL_NAME_TOO_NEW;
 
 /// A command for an existing run.
@@ -26,15 +28,22 @@ pub(super) struct Change {
     /// The person or client that it comes from, if it has a name.
     by: Option<Arc<str>>,
     precondition: Option<Precondition>,
+    /// What is stored beside the run about its calls in doubt, if the command depends on that.
+    records: Vec<DoubtRecord>,
 }
 
 impl Change {
-    fn new(input: Command, by: Option<Arc<str>>) -> Self {
+    pub(super) fn new(input: Command, by: Option<Arc<str>>) -> Self {
         Self {
             input,
             by,
             precondition: None,
+            records: Vec::new(),
         }
+    }
+
+    pub(super) fn knowing(self, records: Vec<DoubtRecord>) -> Self {
+        Self { records, ..self }
     }
 }
 
@@ -65,11 +74,16 @@ impl Runtime {
         command: RunCommand,
         by: Option<Arc<str>>,
     ) -> Result<Run, ChangeError> {
+        // A caller with a precondition is no operator, and a look-up can settle its call.
+        if let (RunCommand::TryNow(step), None) = (&command, precondition)
+            && let Some(run) = Box::pin(self.look_up_ended_call(id, step)).await?
+        {
+            return Ok(*run);
+        }
         let needs_admission = command.needs_admission();
         let change = Change {
-            input: command.into(),
-            by,
             precondition,
+            ..Change::new(command.into(), by)
         };
         match needs_admission {
             true => Box::pin(self.reopen(id, change)).await,
@@ -182,6 +196,11 @@ impl Runtime {
             RunMessage::SettleLate(late) => hide_links(&mut late.output),
             RunMessage::ClearRewind { .. } | RunMessage::StopTurn { .. } => {}
         }
+        if let RunMessage::Signal(signal) = &message
+            && let Some(run) = Box::pin(self.answer_ended_call(id, signal)).await?
+        {
+            return Ok(show(&run));
+        }
         // A message has the name of its sender in it.
         self.change_and_show(id, Change::new(message.into(), None), show)
             .await
@@ -281,21 +300,25 @@ impl Runtime {
         self.change_and_show(id, change, Run::clone).await
     }
 
-    /// The command that repeats the failed undos of a run. Its actor has no late results, so they go along.
-    async fn order_to_undo(&self, id: RunId) -> Result<Command, ReadError> {
-        let run = self.load_with_late_results(id).await?;
-        let late = run.as_ref().map(Run::late_results).unwrap_or_default();
-        Ok(Command::UndoAgain(late.into()))
+    /// Completes the command that repeats the failed undos of a run. Its actor has neither the late results nor the
+    /// settlements, so they go along.
+    async fn order_to_undo(&self, id: RunId, change: &mut Change) -> Result<(), ReadError> {
+        if let Some(run) = self.folded(id).await? {
+            let known = Informed::of(&self.services, run).await?;
+            change.input = Command::UndoAgain(known.run.late_results().into());
+            change.records = known.records;
+        }
+        Ok(())
     }
 
-    async fn change_and_show<T: Send + 'static>(
+    pub(super) async fn change_and_show<T: Send + 'static>(
         &self,
         id: RunId,
         mut change: Change,
         show: impl Fn(&Run) -> T + Clone + Send + Sync + 'static,
     ) -> Result<T, ChangeError> {
         if matches!(change.input, Command::Control(Control::Undo)) {
-            change.input = Box::pin(self.order_to_undo(id)).await?;
+            Box::pin(self.order_to_undo(id, &mut change)).await?;
         }
         let input = &change.input;
         let (decision, is_idempotent) = (Arc::new(AtomicBool::new(false)), is_idempotent(input));
@@ -323,6 +346,7 @@ impl Runtime {
             }
             let (mut viewer, answer) = Viewer::new(show.clone());
             viewer.precondition = change.precondition;
+            viewer.records.clone_from(&change.records);
             let queued = Queued {
                 input: input.clone(),
                 by: change.by.clone(),

@@ -15,6 +15,7 @@ use crate::support::error::finding;
 use crate::triggers::concurrency::scope::{LineName, Scope};
 use crate::triggers::concurrency::{delayed, entry};
 use crate::triggers::threads::{self, entry::Kind};
+use crate::workers::doubt_records;
 
 impl Runtime {
     /// Acts on a hint of another node.
@@ -66,6 +67,7 @@ impl Runtime {
         if let Command::Retry(retry) = &change.input {
             run.check_against_late_results(retry)?;
         }
+        let change = change.knowing(doubt_records::read(&self.services, &run).await?);
         let round = run.round.next();
         // A delayed run joins its lines when it is due.
         let claims = run.claims(round).filter(|_| !run.was_never_due());

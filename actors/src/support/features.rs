@@ -34,6 +34,24 @@ impl KnownFeatures {
         store: &Arc<dyn RunStore>,
         feature: ClusterFeature,
     ) -> bool {
+        if let Some(answered) = self.refresh(store, feature) {
+            _ = timeout(PATIENCE, answered).await;
+        }
+        self.lock().entry(feature).or_default().is_supported
+    }
+
+    /// As [`Self::supports`], for a caller that cannot wait at all. A new answer of the store serves its next call.
+    pub(crate) fn supported(&self, store: &Arc<dyn RunStore>, feature: ClusterFeature) -> bool {
+        self.refresh(store, feature);
+        self.lock().entry(feature).or_default().is_supported
+    }
+
+    /// Asks the store if that is due. Returns what tells of its answer, unless there is none to wait for.
+    fn refresh(
+        &self,
+        store: &Arc<dyn RunStore>,
+        feature: ClusterFeature,
+    ) -> Option<oneshot::Receiver<()>> {
         if self.begin_asking(feature) {
             let (done, answered) = oneshot::channel();
             let store = Arc::clone(store);
@@ -48,10 +66,10 @@ impl KnownFeatures {
             // A store without other nodes answers at once.
             if (&mut asking).now_or_never().is_none() {
                 background(asking);
-                _ = timeout(PATIENCE, answered).await;
+                return Some(answered);
             }
         }
-        self.lock().entry(feature).or_default().is_supported
+        None
     }
 
     /// Whether the caller is the one to ask the store now.

@@ -83,6 +83,11 @@ impl Services {
         self.features.supports(&self.store, feature).await
     }
 
+    /// As [`Self::may_use`], without waiting for the store.
+    pub(crate) fn may_use_now(&self, feature: ClusterFeature) -> bool {
+        self.features.supported(&self.store, feature)
+    }
+
     /// Whether all nodes support a feature, for a caller that cannot do without it. A "no" is always the store's own, and
     /// never the mere lack of an answer.
     pub(crate) async fn confirms(

@@ -16,6 +16,7 @@ use crate::models;
 use crate::support::background::background;
 use crate::support::services::stands_on;
 use crate::support::term::ShardTerm;
+use crate::support::visits::Visits;
 use crate::tasks::queues::SharedQueues;
 
 /// The state of triggers, on top of the layer below.
@@ -29,6 +30,8 @@ pub(crate) struct Services {
     pub(crate) queues: LocalQueues,
     /// Runs that wait for their turns in threads.
     pub(crate) threads: LocalThreads,
+    /// The ended runs whose calls in doubt are looked after.
+    pub(crate) ended_doubts: Arc<Visits>,
     /// Notified when schedules or the owned shards have changed.
     pub(crate) schedules_changed: Notify,
     /// The port for reaching a run on any shard or node, once it is connected.
@@ -45,6 +48,7 @@ impl Services {
             self.caps.own(term);
         }
         self.schedules_changed.notify_one();
+        self.ended_doubts.changed.notify_one();
         self.notifier.leftovers.notify_one();
         is_new
     }

@@ -11,8 +11,9 @@ use std::sync::Arc;
 
 use crane_core::event::WaitKind;
 use crane_core::run::{Command, Outcome, StartStep};
-use crane_core::{Json, Run, ToolName, limits};
+use crane_core::{Attempt, Json, Run, ToolName, limits};
 use serde_json::json;
+use tokio::sync::oneshot;
 
 use super::intake::{content_of, fill};
 use super::sweeper::Sweeper;
@@ -21,28 +22,36 @@ use crate::support::background::background;
 use crate::support::term::ShardTerm;
 use crate::tasks::definition::{CatalogRecord, DeclaredTool, ToolDefinition};
 use crate::tasks::queues::TaskQueues;
-use crate::tasks::queues::task::Task;
+use crate::tasks::queues::task::{Task, Trial};
 use crate::tasks::token::TaskId;
 use crate::tools::entry::ToolEntry;
 use crate::tools::schema::Schema;
 
 impl Sweeper {
     /// Offers a look-up whose start is durable.
-    pub(crate) fn offer_look_up(
+    pub(crate) fn offer_look_up(&self, run: &Run, term: &Arc<ShardTerm>, start: Box<StartStep>) {
+        if let Some(doubt) = run.doubt(start.step)
+            && run.look_up(start.step) == Some(start.attempt)
+        {
+            self.queue_look_up(run, term, start, doubt.attempt, None);
+        }
+    }
+
+    /// Queues the task that looks up an attempt. Its result goes to `caller`, or without one to the run.
+    pub(super) fn queue_look_up(
         &self,
         run: &Run,
         term: &Arc<ShardTerm>,
         mut start: Box<StartStep>,
+        attempt: Attempt,
+        caller: Option<oneshot::Sender<Trial>>,
     ) {
         let (services, step, number) = (&self.services, start.step, start.attempt);
-        let doubt = run
-            .doubt(step)
-            .filter(|_| run.look_up(step) == Some(number));
-        let Some((doubt, target)) = doubt.zip(run.tool(step)) else {
+        let Some(target) = run.tool(step) else {
             return;
         };
         // The look-up gets the idempotency key and the secrets of the original call.
-        start.attempt = doubt.attempt;
+        start.attempt = attempt;
         let queue = std::mem::replace(&mut start.tool, target.clone());
         let (id, now) = (
             TaskId {
@@ -56,6 +65,7 @@ impl Sweeper {
             group: run.accepted.as_ref().and_then(|it| it.worker_group.clone()),
             share: services.tenants.share(run),
             lenders: services.admission.lenders_of(run, step),
+            trial: caller,
             ..Task::new(id, term.clone(), queue, now)
         });
         services.tasks.begin_use();

@@ -9,7 +9,7 @@ import { dialog, field, jsonField } from "./forms.js";
 import { button, facts, note, notify } from "./widgets.js";
 
 /**
- * @typedef {import("./effects.js").Call & Checks & {attempt: number}} Outcome
+ * @typedef {import("./effects.js").Call & Checks & {attempt: number, ended?: boolean, found?: unknown}} Outcome
  * @typedef {{answered?: boolean, result_schema?: unknown, refused_result?: string}} Checks
  * @typedef {{run_id: string, step: string, outcome: Outcome, isLooking?: boolean}} Doubt
  */
@@ -56,8 +56,33 @@ const NOTES = {
   answered: "An answer was given. A repeat waits for one more look-up, and an assumed result for its workflow's check.",
 };
 
+/** A call that has ended cannot be repeated, and its caller keeps the error that it got. */
+const AFTER_END = {
+  assume: {
+    verb: "Assume it is done",
+    consequence: "The call counts as done. Undos that were kept back run, its own too. A retry gets this output.",
+  },
+  fail: {
+    verb: "Fail the call",
+    consequence: "The call counts as having had no effect, and is not undone. Other undos that were kept back run.",
+  },
+};
+
+/** @param {Outcome} outcome */
+const endedDoubt = (outcome) => [
+  h("p.asked", {}, "Has this call of ", h("code", {}, outcome.target), " had its effect?"),
+  evidence(outcome),
+  "found" in outcome && h("p", {}, "Found: ", h("code", {}, cut(JSON.stringify(outcome.found), 600))),
+  note(
+    "found" in outcome
+      ? "The call has ended in doubt. What its look-up has found may be the effect of another run, so check that."
+      : "The call has ended in doubt. Look for it in the other system before you answer.",
+  ),
+];
+
 /** @param {Doubt} wait */
 export function doubt({ outcome, isLooking }) {
+  if (outcome.ended) return endedDoubt(outcome);
   return [
     outcome.rewound
       ? h("p.asked", {}, "Was ", h("code", {}, outcome.target), " already called, in a time whose records may be lost?")
@@ -86,14 +111,16 @@ export function settling(wait, send) {
   if (!may("operate")) return note("To answer this, you need the role operate.");
   const url = path`/steps/${wait.step}`;
   const look = () => send(`${url}/try-now`).then(() => notify("The call is being looked up."));
-  const again = Boolean(wait.isLooking || wait.outcome.problem) && button("Look again", look);
+  const mayLook = !(wait.outcome.ended && isBound());
+  const again = mayLook && Boolean(wait.isLooking || wait.outcome.problem) && button("Look again", look);
   if (isBound()) return h(".row", {}, again, note("An answer needs an operator of the whole installation."));
 
   /** @param {[string, {verb: string, consequence: string}]} choice */
   async function open([outcome, { verb, consequence }]) {
     const [call, comment] = [await readCall(wait), h("input")];
     const hint = 'What the call would have returned, such as {"id": 7}, or null if it returns nothing.';
-    const output = outcome === "assume" ? jsonField("Its output", call.late_result?.output, hint) : undefined;
+    const known = call.late_result?.output ?? wait.outcome.found;
+    const output = outcome === "assume" ? jsonField("Its output", known, hint) : undefined;
     const content = [
       h("p", {}, consequence),
       drawCall(call),
@@ -108,6 +135,8 @@ export function settling(wait, send) {
     });
   }
   const choices = wait.outcome.rewound ? { ...CHOICES, repeat: MAKE } : CHOICES;
-  const answers = Object.entries(choices).map((choice) => button(`${choice[1].verb}…`, () => open(choice)));
+  const answers = Object.entries(wait.outcome.ended ? AFTER_END : choices).map((choice) =>
+    button(`${choice[1].verb}…`, () => open(choice)),
+  );
   return h(".row.answers", {}, again, answers);
 }

@@ -15,12 +15,14 @@ import { button, moment, note } from "./widgets.js";
 
 /** Reads a page of `GET /waits`. Without a `kind`, it has all that needs a person. */
 export function listWaits({ kind, ...filter }, signal) {
-  if (kind) return list(`/waits${query({ kind, ...filter })}`, signal);
-  const url = `/waits${query({ kind: "approval,ask,diverged", ...filter })}`;
-  // During an upgrade, a load balancer may choose a node that does not know the parameter.
-  return list(`${url}&outcomes=true`, signal).catch((error) =>
-    error.details?.parameter === "outcomes" ? list(url, signal) : Promise.reject(error),
-  );
+  const url = `/waits${query({ kind: kind || "approval,ask,diverged", ...filter })}`;
+  if (kind && kind !== "outcome") return list(url, signal);
+  // During an upgrade, a load balancer may choose a node that does not know one of these parameters.
+  const read = ([name, ...older]) =>
+    list(name ? `${url}&${name}=true` : url, signal).catch((error) =>
+      name && error.details?.parameter === name ? read(older) : Promise.reject(error),
+    );
+  return read(["all_doubts", "outcomes"]);
 }
 
 /** Returns a wait with the whole arguments of its call, which lists cut. If they cannot be read, it stays as it is. */

@@ -66,9 +66,9 @@ pub use answer::ReceivedAnswer;
 pub use backup::{Backup, NewBackup, RewindMark, RunRewind, StoreRewind};
 pub use bulk::{BulkPreview, BulkRequest};
 pub use cap::{Cap, CapSettings};
-#[doc(hidden)]
-pub use check::effects::CompletedCall;
 pub use check::effects::{CallDoubt, OutcomeQuestion, PossibleEffect, UndoOptions};
+#[doc(hidden)]
+pub use check::effects::{CompletedCall, LateSettlement};
 pub use check::{NewOutcomeCheck, OutcomeCheck};
 pub use cluster::{Cluster, Member, MemberLoad, MemberReport, ShardOwner, WaitingCalls};
 pub use declaration::{BreakerSettings, ToolDeclaration};

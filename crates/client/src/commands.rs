@@ -124,11 +124,20 @@ impl Client {
     pub async fn guarded_undo(&self, id: RunId) -> Result<Run, Error> {
         let mut options = UndoOptions::default();
         options.refuse_unknown_outcomes = true;
+        self.undo_with(id, &options).await
+    }
+
+    /// As [`Client::undo`], with options. A server of an earlier release ignores `anyway`, and undoes as if it were set.
+    ///
+    /// # Errors
+    /// As [`Client::guarded_undo`].
+    #[doc(hidden)]
+    pub async fn undo_with(&self, id: RunId, options: &UndoOptions) -> Result<Run, Error> {
         let request = self
             .0
             .http
             .post(self.route(&["runs", &id.to_string(), "undo"]));
-        self.read(&self.once(request.json(&options)).await?.body)
+        self.read(&self.once(request.json(options)).await?.body)
     }
 
     async fn reopen(&self, id: RunId, seen: Seq, command: RunCommand) -> Result<(), Error> {

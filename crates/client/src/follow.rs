@@ -5,7 +5,7 @@ use crane_core::event::CallKind;
 use crane_core::payload::{Payload, is_left_out};
 use crane_core::run::read::{Unreadable, record_of};
 use crane_core::run::view::ValueBudget;
-use crane_core::run::{LateResult, OutcomeCheck};
+use crane_core::run::{DoubtRecord, LateResult, LateSettlement, OutcomeCheck};
 use crane_core::{Event, Json, Record, Run, RunId, StepIndex};
 
 use super::events::Events;
@@ -19,6 +19,8 @@ struct Additions {
     outcome_checks: Vec<OutcomeCheck>,
     #[serde(default)]
     late_results: Vec<LateResult>,
+    #[serde(default)]
+    late_settlements: Vec<LateSettlement>,
     /// All warnings, including those that came after the run's end.
     #[serde(default)]
     warnings: Vec<crane_core::warning::Warning>,
@@ -72,13 +74,18 @@ impl Client {
                 each(&run, &record);
             }
         }
-        if run.may_have_late_results() || run.may_have_late_warnings() || run.needs_check() {
+        if run.may_have_late_results()
+            || run.may_have_doubt_records()
+            || run.may_have_late_warnings()
+            || run.needs_check()
+        {
             let shown: Additions =
                 Box::pin(self.get(self.route(&["runs", &id.to_string()]))).await?;
             // The run may have been retried between the two requests.
             if shown.seq == run.seq {
                 run.outcome_checks = shown.outcome_checks;
             }
+            run.learn(shown.late_settlements.into_iter().map(DoubtRecord::Settled));
             run.show_late_results(shown.late_results);
             run.show_late_warnings(shown.warnings);
         }

@@ -74,6 +74,27 @@ impl Client {
         Ok((self.listed(waits)?, next))
     }
 
+    /// As [`Client::listed_waits`], with every call in doubt: also those of ended runs, and those without `reconcile`. A
+    /// node of an earlier release lists only the questions of open calls.
+    ///
+    /// # Errors
+    /// As [`Client::run`].
+    #[doc(hidden)]
+    pub async fn waits_with_all_doubts(
+        &self,
+        query: &WaitQuery,
+    ) -> Result<(Vec<ListedWait>, Option<String>), Error> {
+        let mut url = self.route(&["waits"]);
+        url.set_query(Some("all_doubts=true"));
+        match self.wait_page(url, query).await {
+            Ok((waits, next)) => Ok((self.listed(waits)?, next)),
+            Err(error) if error.detail("parameter") == Some("all_doubts".to_owned()) => {
+                self.listed_waits(query).await
+            }
+            Err(error) => Err(error),
+        }
+    }
+
     /// The open approvals of one run. A token with the role `approve` gets those of its groups.
     ///
     /// # Errors

@@ -64,6 +64,9 @@ pub enum EffectAction {
     RepeatCalls,
     /// Answers the run's questions about unknown outcomes with `fail`: the calls had no effect, and fail.
     FailCalls,
+    /// Settles the calls of the run that have ended in doubt as not done.
+    #[doc(hidden)]
+    FailEndedCalls,
 }
 
 impl EffectAction {
@@ -72,7 +75,7 @@ impl EffectAction {
         match self {
             Self::GuardedRetry => "retry",
             Self::RepeatCalls => "repeat",
-            Self::FailCalls => "fail",
+            Self::FailCalls | Self::FailEndedCalls => "fail",
         }
     }
 }

@@ -63,6 +63,8 @@ use state::storage::Unfolded;
 pub use agent::state::ModelUse;
 pub use calls::recover::resume;
 pub use doubts::{Doubt, LateResult, OutcomeCheck, RunningBodies};
+#[doc(hidden)]
+pub use doubts::{DoubtRecord, LateFinding, LateLookUp, LateSettlement, LookUpReport};
 pub(crate) use doubts::{Execution, LookUpNumber};
 #[doc(hidden)]
 pub use doubts::{Precondition, Uncertainty, look_up_pause};

@@ -56,5 +56,7 @@ pub use inspection::Inspection;
 pub use local::repeats::PossibleEffect;
 pub use protocol::{ListedRun, Outline, RunPage, RunValue, StepQuery, Stop, View, Wait};
 pub use reports::{ChangeCursor, Gathered, Reports};
+#[doc(hidden)]
+pub use router::UndoRequest;
 pub use router::{Accepted, BulkOrder, CaseSelection, Router, WaitPage, WaitPosition, WaitQuery};
 pub use tail::{StreamItem, Tail};

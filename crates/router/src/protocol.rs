@@ -163,6 +163,9 @@ pub(crate) struct RunWaits {
     /// in `kinds`.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub(crate) diverged: bool,
+    /// Whether the kind `outcome` stands for every call in doubt, and not only for the questions of open calls.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub(crate) all_doubts: bool,
 }
 
 /// A run to be accepted.
@@ -394,6 +397,8 @@ impl Request {
             }
             Self::End { wait, .. } => *wait,
             Self::Events(after) => after.wait,
+            // For a call that has ended in doubt, the response follows its look-up.
+            Self::Command(RunCommand::TryNow(_), _) => crane_core::limits::REQUESTED_LOOK_UP_WAIT,
             Self::Load(_)
             | Self::Summarize
             | Self::Outcome

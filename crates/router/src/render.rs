@@ -8,7 +8,7 @@ use crane_core::event::WaitKind;
 use crane_core::ids::PartIndex;
 use crane_core::run::OpenWaits;
 use crane_core::run::view::{
-    any_step_view, event_view_with, outcome_question_view, run_view, run_view_as, summary_view,
+    any_step_view, doubt_question_view, event_view_with, run_view, run_view_as, summary_view,
     wait_view,
 };
 use crane_core::{Record, Run, RunId, StepIndex};
@@ -92,15 +92,17 @@ pub(crate) fn waits(run: &Run, query: &RunWaits) -> Result<Vec<u8>, serde_json::
     };
     let is_wanted =
         |kind| query.kinds.contains(&kind) || query.diverged && kind == WaitKind::Diverged;
-    let questions = run
-        .outcome_questions()
-        .map(|step| (step, OpenWaits::OUTCOME));
+    let doubts = match query.all_doubts {
+        true => run.all_doubts(),
+        false => run.outcome_questions().collect(),
+    };
+    let questions = doubts.into_iter().map(|step| (step, OpenWaits::OUTCOME));
     let waits = run.open_waits().chain(questions);
     let mut waits =
         Vec::from_iter(waits.filter(|(step, kind)| is_behind(*step) && is_wanted(*kind)));
     waits.sort_by_key(|(step, _)| *step);
     let views = waits.into_iter().filter_map(|(step, kind)| match kind {
-        OpenWaits::OUTCOME => Some(to_raw_value(&outcome_question_view(run, step)?)),
+        OpenWaits::OUTCOME => Some(to_raw_value(&doubt_question_view(run, step)?)),
         kind => Some(to_raw_value(&wait_view(run, step, kind)?)),
     });
     let views: Vec<_> = views.take(query.limit).collect::<Result<_, _>>()?;

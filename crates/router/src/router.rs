@@ -12,6 +12,7 @@ mod observe;
 mod repeats;
 mod restricted;
 mod summaries;
+mod undos;
 mod waits;
 
 use std::sync::Arc;
@@ -42,6 +43,7 @@ use crate::tail::Tail;
 pub use bulk::BulkOrder;
 pub use evaluation::CaseSelection;
 pub(crate) use observe::wait_kind;
+pub use undos::UndoRequest;
 pub use waits::{WaitPage, WaitPosition, WaitQuery};
 
 /// How long the node that accepts a run waits for the run to end before it first responds. This is shorter than the

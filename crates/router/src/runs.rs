@@ -118,6 +118,16 @@ impl Runs for Routing {
         })
     }
 
+    fn resume_undos(
+        &self,
+        id: RunId,
+        round: crane_core::Round,
+    ) -> BoxFuture<'_, Result<(), Unreached>> {
+        let precondition = crane_core::run::Precondition::EndedIn(round);
+        let request = Request::CommandIf(precondition, RunCommand::Undo, None);
+        Box::pin(async move { Ok(done(id, self.send(id, &request).await?)?) })
+    }
+
     fn abort(&self, id: RunId) -> BoxFuture<'_, Result<(), Unreached>> {
         let request = Request::Command(RunCommand::Abort, None);
         Box::pin(async move {

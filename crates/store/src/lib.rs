@@ -75,7 +75,7 @@ use serde::{Deserialize, Serialize, Serializer};
 pub use catalog::pages::{Paged, pages};
 use chunks::blocks;
 pub use erasure::attachments::{attach, attachment};
-pub use erasure::unchecked::{checks_key, late_results_name};
+pub use erasure::unchecked::{checks_key, doubt_records_name, late_results_name};
 pub use erasure::{LabelQuery, LabeledRun};
 pub use error::Error;
 #[doc(hidden)]

@@ -251,8 +251,21 @@ def test_cancelled_run_keeps_its_undos_back(sdk: Sdk, payer: str):
     assert (ended.status, sdk.bank.undone) == ("cancelled", [])
     (paying,) = sdk.client.list(parent=run) or [ended]
     assert paying.unknown_outcomes == ["flow.wire.1" if payer == "tool" else "flow.pay.1"]
-    sdk.client.undo(run)
+    sdk.client.undo(run, anyway=True)
     eventually(lambda: sdk.bank.undone == undone, lambda: sdk.bank.undone)
+
+
+def test_look_up_after_a_cancel_spares_the_refund_of_an_unmade_payment(sdk: Sdk):
+    sdk.bank.answers = [LOST]
+    run = sdk.start(sdk.reservation(), sdk.payment("step", undo=app.undo))
+    eventually(lambda: sdk.bank.looks)
+    run.cancel()
+    sdk.client.wait(run)
+    (wait,) = sdk.client.waits(labels=sdk.labels, kind="outcome", all_doubts=True)
+    assert (wait.step, sdk.client.waits(labels=sdk.labels, kind="outcome")) == ("flow.pay.1", [])
+    sdk.bank.finds = api.NoEffect("dropped")
+    eventually(lambda: sdk.bank.undone)
+    assert (sdk.client.wait(run).status, sdk.bank.undone) == ("cancelled", [1])
 
 
 @each("payer", ["keyed", "once_tool"], typescript=["step"])

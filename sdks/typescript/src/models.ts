@@ -401,6 +401,29 @@ export interface components {
             /** @description The address of the step. */
             step: string;
         };
+        /** @description What has become of a call after it had ended in doubt. */
+        LateSettlement: {
+            /**
+             * Format: date-time
+             * @description When it was settled.
+             */
+            at: string;
+            /**
+             * Format: int32
+             * @description The attempt.
+             */
+            attempt: number;
+            /** @description The person or token, if it has a name. */
+            by?: string | null;
+            /** @description What the person has written, or the reason that the look-up has given. */
+            comment?: string | null;
+            /** @description `assumed` or `reconciled` if the call was done, and `failed` or `no_effect` if it was not. */
+            how: string;
+            /** @description Its output, if it was done. */
+            output?: unknown;
+            /** @description The address of the step. */
+            step: string;
+        };
         /** @description A step that waits for a signal, an approval or an answer. */
         OpenWait: {
             approvers?: components["schemas"]["Approvers"] | null;
@@ -464,8 +487,12 @@ export interface components {
              * @description The attempt whose outcome is not known.
              */
             attempt: number;
+            /** @description Whether the call has ended. An answer then changes lists, guards and undos, and cannot repeat the call. */
+            ended?: boolean;
             /** @description How that attempt ended. */
             error: string;
+            /** @description What a look-up has found after the call's end. Another run may have made that effect, so it settles nothing. */
+            found?: unknown;
             late_result?: components["schemas"]["LateResult"] | null;
             /** @description Why the last look-up has settled nothing. */
             problem?: string | null;
@@ -987,7 +1014,7 @@ export interface components {
             late_results?: components["schemas"]["LateResult"][];
             /** @description The calls with `reconcile` whose outcome is being looked up, or is asked of a person. */
             calls_in_doubt?: string[];
-            /** @description Whether the run has ended during a doubt, so that its undos wait for `POST /runs/{id}/undo`. */
+            /** @description Whether the run has ended during a doubt, so that its undos wait until the call is settled, or for `POST /runs/{id}/undo`. */
             undos_kept_back?: boolean;
             /** @description The at-most-once calls that have failed with an error which does not rule out their effect. */
             possible_effects?: string[];
@@ -1003,6 +1030,8 @@ export interface components {
             workflow?: string | null;
             /** @description The person for whom an application acts. An approval with `not_submitter` excludes a caller with this name or subject. */
             on_behalf_of?: string | null;
+            /** @description What has become of calls after they had ended in doubt, if any were settled. */
+            late_settlements?: components["schemas"]["LateSettlement"][];
         };
         /** @description The plan of a run. */
         RunPlan: {
@@ -1161,7 +1190,7 @@ export interface components {
             warnings?: components["schemas"]["RunWarning"][];
             /** @description The calls with `reconcile` whose outcome is being looked up, or is asked of a person. */
             calls_in_doubt?: string[];
-            /** @description Whether the run has ended during a doubt, so that its undos wait for `POST /runs/{id}/undo`. */
+            /** @description Whether the run has ended during a doubt, so that its undos wait until the call is settled, or for `POST /runs/{id}/undo`. */
             undos_kept_back?: boolean;
             /** @description Set if the run may have come further than the store has recorded. */
             rewound?: components["schemas"]["RunRewind"];

@@ -29,7 +29,7 @@ const GUARD: &str = "refuse_unknown_outcomes";
 #[derive(Debug, Args)]
 #[command(mut_group(Filters::GROUP, |group| group.required(true)))]
 pub(crate) struct Arguments {
-    /// cancel, retry, pause, resume or try-now; for held runs also keep or repeat; with `--waiting-for outcome`, repeat or fail
+    /// cancel, retry, pause, resume or try-now; for held runs also keep or repeat; with `--waiting-for outcome`, repeat or fail; with `--unknown-outcomes`, fail
     #[arg(value_parser = action)]
     action: Action,
 

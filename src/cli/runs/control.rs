@@ -1,4 +1,4 @@
-//! The commands that change one run: `crane runs pause`, `resume`, `try-now`, `mark-checked`, `cancel` and `undo`.
+//! The commands that change one run: `crane runs pause`, `resume`, `try-now`, `mark-checked` and `cancel`.
 
 use clap::Args;
 use crane_api_types::{ErrorType, NewOutcomeCheck};
@@ -7,8 +7,7 @@ use crane_core::run::StepState;
 use crane_core::{Address, Json, Run, RunCommand, RunId, RunStatus, StepStatus};
 
 use super::reference::One;
-use super::repeats::Guard;
-use crate::cli::failure::{FAILED, Failure};
+use crate::cli::failure::Failure;
 use crate::cli::format::Format;
 use crate::cli::screen::Screen;
 use crate::cli::session::Access;
@@ -23,23 +22,6 @@ use crate::output;
 pub(crate) struct Ending {
     #[command(flatten)]
     one: One,
-
-    #[command(flatten)]
-    work: WorkOptions,
-}
-
-#[derive(Debug, Args)]
-pub(crate) struct Undo {
-    #[command(flatten)]
-    one: One,
-
-    /// Also if a late result shows that one of them has returned after all, and without a question
-    #[arg(long)]
-    anyway: bool,
-
-    /// Refuse to repeat an at-most-once undo that may have had its effect; on a terminal, the default is to ask
-    #[arg(long, conflicts_with = "anyway")]
-    refuse_unknown_outcomes: bool,
 
     #[command(flatten)]
     work: WorkOptions,
@@ -84,7 +66,7 @@ pub(super) struct Change {
 
 impl Change {
     /// A change that is reported as "run ID is `state`".
-    fn of(id: RunId, state: &str) -> Self {
+    pub(super) fn of(id: RunId, state: &str) -> Self {
         Self::new(id, format!("run {id} is {state}"))
     }
 
@@ -171,6 +153,7 @@ fn only_step_to_try(run: &Run) -> Result<Address, Failure> {
     let steps = Vec::from_iter(watch::steps(run).filter(|step| {
         run.divergence(*step).is_some()
             || run.doubt(*step).is_some()
+            || run.status().is_ended() && run.can_look_up_late(*step)
             || run.step(*step).is_some_and(sleeps)
     }));
     let only = steps.first().filter(|_| steps.len() == 1);
@@ -250,53 +233,7 @@ impl Ending {
     }
 }
 
-impl Undo {
-    pub(super) async fn undo(self) -> Result<u8, Failure> {
-        let target = self.one.place.find_for(&self.work, false)?;
-        let undone = change(
-            &target,
-            Access::Execute,
-            self.one.output,
-            async |connection| {
-                let id = self.one.id.find(&connection.client).await?;
-                let before = connection.client.folded(id).await?;
-                // The request would wake an unfinished run.
-                if !before.has_undos_left() {
-                    let state = watch::state(&before);
-                    return Err(Failure::failed(format!(
-                        "run {id} is {state}; there is no failed undo to repeat"
-                    )));
-                }
-                watch::print_late_results(&before);
-                if let Some(step) = watch::returned_undo(&before).filter(|_| !self.anyway) {
-                    return Err(Failure::failed(format!(
-                        "{step} has returned after all, so nothing was repeated; to make it once more, add --anyway"
-                    )));
-                }
-                let guard = Guard::new(self.refuse_unknown_outcomes, !self.anyway);
-                let undo = async |is_guarded| match is_guarded {
-                    true => connection.client.guarded_undo(id).await,
-                    false => connection.client.undo(id).await,
-                };
-                let advice = "if they had no effect, add --anyway";
-                Box::pin(guard.send(&connection.client, undo, advice)).await??;
-                let run = follow_undos(connection, before).await?;
-                let code = if watch::has_failed_undos(&run) {
-                    FAILED
-                } else {
-                    0
-                };
-                Ok(Change {
-                    code,
-                    ..Change::of(id, &watch::state(&run))
-                })
-            },
-        );
-        undone.await
-    }
-}
-
-async fn follow_undos(connection: &Connection<'_>, run: Run) -> Result<Run, Failure> {
+pub(super) async fn follow_undos(connection: &Connection<'_>, run: Run) -> Result<Run, Failure> {
     let screen = Screen::new(Live::of_one());
     let following = Box::pin(watch::to_the_end(&connection.client, run, Some(&screen)));
     screen.attend(connection, following).await

@@ -128,9 +128,18 @@ impl Settling {
             .calls_in_doubt()
             .filter_map(|step| Some((run.address(step)?, run.doubt(step)?.attempt)));
         let calls = Vec::from_iter(calls.filter(|(step, _)| self.is_for(step)));
-        let id = run.id;
+        let ended = run.ended_doubts();
+        let fitting = ended.iter().filter_map(|step| {
+            let call = (run.address(*step)?, run.step(*step)?.attempt);
+            Some(call).filter(|(step, _)| self.is_for(step))
+        });
+        // Without a step, the answer is for the open call, if there is one.
+        if let ([], [(step, attempt)]) = (calls.as_slice(), Vec::from_iter(fitting).as_slice()) {
+            return Ok((step.clone(), self.attempt.map_or(*attempt, Attempt)));
+        }
+        let (id, all) = (run.id, run.calls_in_doubt().chain(ended));
         Err(Failure::failed(
-            match (calls.as_slice(), watch::names(run, run.calls_in_doubt())) {
+            match (calls.as_slice(), watch::names(run, all)) {
                 // The same command, typed a second time, must not repeat a call that nobody has looked into.
                 ([(step, attempt)], _)
                     if self.answer == OutcomeAnswer::Repeat
@@ -147,9 +156,6 @@ impl Settling {
                 (_, Some(names)) => {
                     format!("name one of the calls of run {id} that are in doubt: {names}")
                 }
-                (_, None) if run.status().is_reopenable() => format!(
-                    "no call of run {id} is in doubt; for a run that has ended, use `crane runs retry` with --assume or --repeat"
-                ),
                 (_, None) => format!(
                     "no call of run {id} is in doubt; the run is {}",
                     watch::state(run)

@@ -25,8 +25,14 @@ pub(super) fn print_undos_left(run: &Run, option: &str) {
             "Not all steps were {undone}, but the run is marked as checked."
         ));
     } else if run.keeps_undos_back() && run.has_undos_left() {
+        output::note("warning: the undos are kept back until the calls in doubt are settled");
+        let calls = run.ended_doubts().into_iter();
+        let calls = calls.filter(|step| run.reconcile(*step).is_some());
+        for step in calls.filter_map(|step| run.address(step)) {
+            output::note(&super::how_to_settle_ended(id, &step, option));
+        }
         output::note(&format!(
-            "warning: the undos are kept back, since a call was in doubt; when you know its outcome: crane runs undo {id}{option}"
+            "to look once more, and then run the undos: crane runs undo {id}{option}"
         ));
     } else if let Some(advice) = undos_left_in_doubt(run, option) {
         output::note(&format!("warning: {advice}"));
@@ -34,6 +40,7 @@ pub(super) fn print_undos_left(run: &Run, option: &str) {
         output::note(&format!(
             "warning: not all steps were {undone}; to try again: crane runs undo {id}{option}"
         ));
+        print_withheld_undos(run, option);
         for step in run
             .overtaken_steps()
             .into_iter()
@@ -69,6 +76,19 @@ fn undos_left_in_doubt(run: &Run, option: &str) -> Option<String> {
             run.id
         )
     })
+}
+
+/// Says which undos were not made because their calls are still in doubt, and what to do about them.
+pub(in crate::cli) fn print_withheld_undos(run: &Run, option: &str) {
+    let calls = run.ended_doubts().into_iter();
+    let withheld = calls.filter(|step| run.is_undo_withheld(*step));
+    for step in withheld.filter_map(|step| run.address(step)) {
+        output::note(&format!(
+            "warning: {step} is still in doubt, so it was not undone\n{}\nto undo it all the same: crane runs undo {}{option} --anyway",
+            super::how_to_settle_ended(run.id, &step, option),
+            run.id
+        ));
+    }
 }
 
 /// Prints how to continue a run that has failed or was cancelled, and what a retry may do twice. `option` holds the

@@ -110,6 +110,21 @@ def test_a_cancelled_run_keeps_its_undos_until_a_person_runs_them(browser: Brows
     assert len(office.payments("dinner")) == 1
 
 
+def test_home_settles_the_call_of_a_cancelled_run(browser: Browser, office: Office) -> None:
+    run = office.claim("settle", "supper")
+    office.question(run)
+    office.api("DELETE", f"/runs/{run}")
+    office.until(run, "cancelled")
+    browser.open(office.page("waiting?label=claim%3Dsupper"))
+    browser.see(".question .note", "has ended in doubt")
+    assert not browser.has("button", "Repeat")
+    browser.click(".question button", "Fail")
+    browser.click("dialog .consent :invalid")
+    browser.click("dialog [type=submit]")
+    browser.see("article", "Settled as failed by admin")
+    eventually((office.folder / "supper is released").exists)
+
+
 def test_an_answer_for_all_needs_a_confirmation(browser: Browser, office: Office) -> None:
     run = office.claim("settle", "lunch")
     office.question(run)
@@ -139,6 +154,8 @@ def test_the_node_takes_no_answer_from_an_operator_of_one_tenant(office: Office)
     office.api("DELETE", f"/runs/{run}")
     office.until(run, "cancelled")
     assert (status("retry", {}), len(office.payments("rent"))) == (403, 1)
+    for answer in ({"outcome": "assume", "output": 1}, {"outcome": "fail"}):
+        assert status("steps/settle.pay.1/answer", answer) == 403
 
     asking = {"plan": {"steps": [{"id": "a", "wait": {"ask": "How was it?"}}]}, "labels": {"customer": "acme"}}
     run = office.until(office.api("POST", "/runs", asking)["run_id"], "waiting")["run_id"]

@@ -282,7 +282,8 @@ impl<'a> Turn<'a> {
         let ids: HashSet<RunId> = runs.iter().copied().collect();
         let is_about_one = |note: &AuditNote| note.run.is_some_and(|run| ids.contains(&run));
         audit.forget(is_about_one).await.map_err(failed)?;
-        store.erase(runs).await.map_err(failed)?;
+        store.erase(runs.clone()).await.map_err(failed)?;
+        crate::workers::late_look_ups::withdraw(self.services, &runs);
         self.counts.runs += page.len();
         self.services.metrics.erased.increment(page.len() as u64);
         // An in-memory store never yields, so let other tasks run.

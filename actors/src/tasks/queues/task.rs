@@ -65,7 +65,7 @@ pub(crate) struct Task {
     pub(crate) is_ending: bool,
     /// Whether its shard is about to be closed.
     pub(crate) is_leaving: bool,
-    /// Where to send the result, if the task is a dry run.
+    /// Where to send the result, if no run waits for it, as for a dry run.
     pub(crate) trial: Option<tokio::sync::oneshot::Sender<Trial>>,
 }
 

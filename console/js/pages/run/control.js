@@ -35,11 +35,13 @@ export function tryNowButton(view, { id, waiting_for: wait, parts }) {
   return button("Try now", () => post(path`/runs/${view.run_id}/steps/${id}/try-now`), ".primary");
 }
 
+const UNDO_ANYWAY = "These calls are undone too, unless one more look-up shows that they had no effect.";
+
 function keptBack(view, undo) {
   const open = async () => {
     const { places, unread } = await doubtfulCalls(view.run_id);
     const content = [
-      h("p", {}, "The undos take the run's steps back, whether or not these calls have had their effect. ", unread),
+      h("p", {}, `${UNDO_ANYWAY} `, unread),
       await callList(places),
       consent("I have checked what these calls have done", { required: true }).element,
     ];
@@ -48,7 +50,7 @@ function keptBack(view, undo) {
   return h(
     ".callout.row.spread",
     { "data-status": "waiting" },
-    "The undos are kept back, because the run has ended while a call was in doubt.",
+    "The undos are kept back, because the run has ended while a call was in doubt. They go on once it is settled.",
     hasEnded(view) && may("operate") && button("Run the undos…", open),
   );
 }
@@ -69,15 +71,21 @@ export function undos(run, reopened) {
   const { view } = run;
   const url = path`/runs/${view.run_id}`;
   const send = (options) => post(`${url}/undo`, options).then(() => reopened());
-  const repeat = async () => {
+  /** `anyway` says that a person has agreed to undo calls that are still in doubt. */
+  const repeat = async (anyway) => {
     const doubtful = (await doubtfulCalls(view.run_id)).places.filter(({ step }) => step.endsWith(":undo"));
-    const ask = (places) => askToRepeat(places, "Repeat them anyway", send);
+    const ask = (places) => askToRepeat(places, "Repeat them anyway", () => send({ anyway }));
     if (doubtful.length) return ask(doubtful);
-    await send(GUARD).catch((error) =>
-      error.details?.possible_effects ? ask(error.details.possible_effects) : Promise.reject(error),
-    );
+    await send({ ...GUARD, anyway }).catch(async (error) => {
+      const { possible_effects: effects, calls_in_doubt: calls } = error.details ?? {};
+      if (effects) return ask(effects);
+      if (!calls) throw error;
+      const { element } = consent("I have checked what these calls have done", { required: true });
+      const content = [h("p", {}, UNDO_ANYWAY), await callList(calls), element];
+      dialog("Undo calls in doubt?", content, "Undo them anyway", () => send({ ...GUARD, anyway: true }));
+    });
   };
-  if (view.undos_kept_back) return keptBack(view, repeat);
+  if (view.undos_kept_back) return keptBack(view, () => repeat(true));
   if (!view.undo) return null;
   if (view.undos_in_doubt?.length === view.undo.failed) return leftInDoubt(run);
   const { completed, failed, pending } = view.undo;
@@ -100,6 +108,6 @@ export function undos(run, reopened) {
       ),
       failures.map(why),
     ),
-    failed > 0 && hasEnded(view) && may("operate") && button(`Repeat failed ${undos}`, repeat),
+    failed > 0 && hasEnded(view) && may("operate") && button(`Repeat failed ${undos}`, () => repeat(false)),
   );
 }

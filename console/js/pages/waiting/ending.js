@@ -7,7 +7,7 @@ import { SETTLEMENTS } from "../../parts/doubt.js";
 import { waitKey } from "../../parts/question.js";
 
 /**
- * @typedef {{run_id: string, step: string, kind: string, since: string, outcome?: {attempt: number}}} Wait
+ * @typedef {{run_id: string, step: string, kind: string, since: string, outcome?: {attempt: number, ended?: boolean}}} Wait
  * @typedef {{status: string, text: string, by?: string, edited?: unknown}} Ending
  * @typedef {{approved?: boolean, comment?: string, input?: unknown}} Decision
  * @typedef {{type: string, at: string, step: string, attempt: number, by?: string, data: any}} RunEvent
@@ -42,6 +42,16 @@ export async function endingOf(wait, signal, own) {
     return (await read("/approvals")).map(waitKey).includes(waitKey(wait)) ? null : GONE;
   }
   const attempt = wait.outcome?.attempt;
+  if (wait.outcome?.ended) {
+    const run = await read("");
+    /** @type {{step: string, attempt: number, how: string, by?: string, comment?: string}[]} */
+    const settlements = run.late_settlements ?? [];
+    const late = settlements.find((one) => one.step === wait.step && one.attempt === attempt);
+    const how = late && SETTLEMENTS[late.how];
+    if (late && how) return ending(how.status, how.text, late.by, late.comment);
+    const isListed = [run.unknown_outcomes, run.possible_effects].flat().includes(wait.step);
+    return isListed && !run.outcomes_checked ? null : GONE;
+  }
   if (attempt) {
     const { status, in_doubt: doubt } = await read(path`/steps/${wait.step}`);
     if (status === "waiting" && doubt?.attempt === attempt) return null;

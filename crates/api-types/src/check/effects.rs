@@ -60,6 +60,16 @@ pub struct OutcomeQuestion {
     /// The last result that has come too late, which may be that of an earlier attempt.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub late_result: Option<LateResult>,
+    /// Whether the call has ended. An answer then changes lists, guards and undos, and cannot repeat the call.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub ended: bool,
+    /// What a look-up has found after the call's end. Another run may have made that effect, so it settles nothing.
+    #[serde(
+        default,
+        deserialize_with = "present",
+        skip_serializing_if = "Option::is_none"
+    )]
+    pub found: Option<Value>,
     /// Whether only a rewind of the store has put it in doubt. The call may never have been made.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub rewound: bool,
@@ -69,6 +79,34 @@ pub struct OutcomeQuestion {
     /// Why the last assumed result was refused.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub refused_result: Option<String>,
+}
+
+/// Reads a member for which `null` is a value.
+fn present<'de, D: serde::Deserializer<'de>>(member: D) -> Result<Option<Value>, D::Error> {
+    Value::deserialize(member).map(Some)
+}
+
+/// What has become of a call after it had ended in doubt.
+#[doc(hidden)]
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize, ToSchema)]
+#[non_exhaustive]
+pub struct LateSettlement {
+    /// The address of the step.
+    pub step: String,
+    /// The attempt.
+    pub attempt: u32,
+    /// `assumed` or `reconciled` if the call was done, and `failed` or `no_effect` if it was not.
+    pub how: String,
+    /// Its output, if it was done.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub output: Option<Value>,
+    /// The person or token, if it has a name.
+    pub by: Option<String>,
+    /// When it was settled.
+    #[schema(value_type = String, format = DateTime)]
+    pub at: Timestamp,
+    /// What the person has written, or the reason that the look-up has given.
+    pub comment: Option<String>,
 }
 
 /// An at-most-once call that may have had an effect, and would be made again.
@@ -110,7 +148,10 @@ pub struct CompletedCall {
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, ToSchema)]
 #[non_exhaustive]
 pub struct UndoOptions {
-    /// Refuse to repeat an at-most-once undo that may have had its effect.
+    /// Refuse to repeat an at-most-once undo that may have had its effect, or to withhold the undo of a call in doubt.
     #[serde(default)]
     pub refuse_unknown_outcomes: bool,
+    /// Undo a call with a look-up even if it is still in doubt after that.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub anyway: bool,
 }

@@ -99,6 +99,26 @@ pub enum AddedEvent {
         #[serde(default, skip_serializing_if = "Option::is_none")]
         comment: Option<Arc<str>>,
     },
+    /// The call had ended in doubt, and was settled afterwards. Its step stays as it is.
+    CallSettledLate {
+        /// What has settled it.
+        how: Settled,
+        /// Its output, if it was done.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        #[serde(deserialize_with = "crate::workflow::present")]
+        output: Option<Json>,
+        /// What the person has written, or the reason that the look-up has given.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        comment: Option<Arc<str>>,
+        /// When it was settled, which may be long before the run was opened again.
+        settled_at: crate::time::Timestamp,
+    },
+    /// The run ends while the call is in doubt, and the call's look-ups go on.
+    DoubtOutlivesRun {},
+    /// A person has ordered the undos, but not that of this call, which is still in doubt.
+    UndoWithheld {},
+    /// A person has ordered the undo of this call, although it is still in doubt.
+    UndoAllowed {},
     /// The step's child run has reached a call with `reconcile`, so a timeout of the step leaves its outcome unknown.
     ChildReconciles {},
     /// The step's child run ended with a call in doubt, so this run keeps its undos back too.

@@ -35,6 +35,10 @@ impl AddedEvent {
             | Self::LookUpEnded { .. }
             | Self::OutcomeAsked {}
             | Self::CallSettled { .. }
+            | Self::CallSettledLate { .. }
+            | Self::DoubtOutlivesRun {}
+            | Self::UndoWithheld {}
+            | Self::UndoAllowed {}
             | Self::ChildReconciles {}
             | Self::ChildInDoubt {}
             | Self::OtherRunSeen(_)

@@ -177,5 +177,17 @@ pub const RESULT_SCHEMA_BYTES: usize = 16 << 10;
 pub const JOIN_WINDOW: Duration = Duration::from_secs(3_600);
 /// How long a look-up waits for a busy worker, and how long it may take.
 pub const LOOK_UP_TIMEOUT: Duration = Duration::from_secs(30);
+/// How long a person's request waits for the look-up of a call that has ended. Clients give up after 30 seconds or more.
+#[doc(hidden)]
+pub const REQUESTED_LOOK_UP_WAIT: Duration = Duration::from_secs(20);
+/// Different reasons for which the automatic look-ups of an ended call have found nothing, that are stored.
+#[doc(hidden)]
+pub const STORED_FINDINGS: usize = 8;
+/// Ended runs whose calls a node looks up at a time, and calls of one run.
+#[doc(hidden)]
+pub const PARALLEL_LOOK_UPS: usize = 16;
+/// The pause after which a node tries again to list the ended runs of its new shards that have calls in doubt.
+#[doc(hidden)]
+pub const DOUBT_SEARCH_PAUSE: Duration = Duration::from_secs(10);
 /// Marks of rewinds that a store keeps.
 pub const KEPT_REWINDS: usize = 32;

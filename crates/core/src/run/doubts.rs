@@ -33,7 +33,7 @@
 //! | [`settle`] | The verdict is recorded, and the attempt ends as if it had reported that outcome. Retries and undos follow as usual. | The two stages above call it. |
 //!
 //! The kernel's part in the last column is one call each, with no logic about doubts. A cancel, or the timeout of a
-//! step around the call, ends a doubt without a settlement. The call then has an [unknown outcome](unknown).
+//! step around the call, ends a doubt without a settlement. The call has then [ended in doubt](ended).
 //!
 //! The events of a doubt are [additions](crate::event::AddedEvent). A released client skips them, and sees one slow
 //! attempt.
@@ -50,6 +50,9 @@
 //! | [`assume`] | the check of an assumed result |
 //! | [`bodies`] | whether a worker is still running an attempt that has ended for the run |
 //! | [`enclosing`] | what a doubt means for the steps and runs around its call |
+//! | [`ended`] | calls that have ended in doubt, and a person's answer about one |
+//! | [`late_look_up`] | the look-ups of such calls |
+//! | [`records`] | what is stored beside a run about them, and how it gets into the run |
 //! | [`unknown`] | calls that have *ended* without an answer, and a person's check of them |
 //! | [`effects`] | at-most-once calls that have had, or may have had, their effect |
 //! | [`late`] | results that arrive after the end of their attempts |
@@ -60,11 +63,14 @@ mod assume;
 mod bodies;
 mod effects;
 mod enclosing;
+mod ended;
 mod late;
+mod late_look_up;
 mod look_up;
 mod pauses;
 mod pending;
 mod raise;
+mod records;
 mod repeat;
 mod settle;
 mod state;
@@ -74,7 +80,9 @@ mod unknown;
 
 pub use bodies::RunningBodies;
 pub use late::LateResult;
+pub use late_look_up::{LateLookUp, LookUpReport};
 pub use pauses::look_up_pause;
+pub use records::{DoubtRecord, LateFinding, LateSettlement};
 pub use state::Doubt;
 pub use uncertain::{Precondition, Uncertainty};
 pub use unknown::OutcomeCheck;
@@ -86,6 +94,8 @@ pub(super) use assume::{
     accept_assumed, fold_assumption_refused, fold_result_assumed, fold_result_type, refuse_assumed,
 };
 pub(super) use enclosing::{fold_child_in_doubt, fold_child_reconciles};
+pub(super) use ended::track_failure;
+pub(super) use late_look_up::fold_doubt_outlives_run;
 pub(super) use look_up::{
     fold_look_up_ended, fold_look_up_requested, fold_look_up_started, look_up_is_due,
     look_up_reported,
@@ -93,6 +103,7 @@ pub(super) use look_up::{
 pub(super) use raise::{
     fold_call_in_doubt, fold_reconcile_set, intercept_failures, renew_after_rewind,
 };
+pub(super) use records::{Aftermaths, fold_aftermath, record_learned};
 pub(super) use settle::fold_call_settled;
 pub(super) use state::Doubts;
 pub(super) use transitions::{DoubtEvent, allows};

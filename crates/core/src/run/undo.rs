@@ -11,12 +11,14 @@
 //! reopen the ended run to try it again, which begins a new *round* of the run.
 //!
 //! If a call in doubt was cut off before its outcome was settled, nobody knows what there is to undo. The run then ends
-//! without undoing anything, until a person asks for it. `state/undos.rs` has the bookkeeping.
+//! without undoing anything, until the call is [settled] or a person asks for it.
+//! `state/undos.rs` has the bookkeeping.
 //!
 //! An undo first waits for the [body](bodies) of its step. A run that completes runs only its [clean-ups](clean_ups).
 
 mod bodies;
 mod clean_ups;
+mod settled;
 
 use crate::event::{Event, Fact};
 use crate::ids::{PartIndex, Round, StepIndex};
@@ -246,6 +248,7 @@ impl Run {
     pub(super) fn output_to_undo(&self, step: StepIndex) -> Option<&Json> {
         (self.facts.undos.bodies.late_output(step))
             .or_else(|| self.output(step))
+            .or_else(|| self.settled_output(step))
             .or_else(|| self.facts.undos.done.get(&step)?.output.as_ref())
     }
 

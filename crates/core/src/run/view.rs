@@ -41,10 +41,12 @@ use crate::json::Json;
 use crate::plan::{Body, Plan, Step, StepKind};
 use crate::run::graph::Graph;
 use crate::run::values::hide;
-use crate::run::{LateResult, OutcomeCheck, Run, RunStatus, UndoCounts};
+use crate::run::{LateResult, LateSettlement, OutcomeCheck, Run, RunStatus, UndoCounts};
 use crate::time::{Timestamp, as_milliseconds};
 pub use detail::{EventWindow, step_detail_view};
 pub use digest::Digest;
+#[doc(hidden)]
+pub use doubt::doubt_question_view;
 pub use doubt::outcome_question_view;
 pub use drawing::{Drawing, DrawingOptions, draw, draw_plan};
 pub use link::{LinkView, OpenWait, PastWait, link_view};
@@ -112,6 +114,8 @@ struct OutcomesView<'a> {
     undos_in_doubt: Vec<Address>,
     #[serde(skip_serializing_if = "<[_]>::is_empty")]
     late_results: &'a [LateResult],
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    late_settlements: Vec<&'a LateSettlement>,
     #[serde(skip_serializing_if = "Option::is_none")]
     outcomes_checked: Option<&'a OutcomeCheck>,
     #[serde(skip_serializing_if = "<[_]>::is_empty")]
@@ -173,6 +177,7 @@ pub fn run_view_as<'a>(run: &'a Run, status: RunStatus, node: &'a str) -> RunVie
             possible_effects: addresses(run, run.possible_effects()),
             undos_in_doubt: addresses(run, run.undos_left_in_doubt()),
             late_results: run.late_results(),
+            late_settlements: run.late_settlements().into_values().collect(),
             outcomes_checked: run.outcomes_checked(),
             outcome_checks: &run.outcome_checks,
         },

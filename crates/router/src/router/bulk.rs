@@ -276,6 +276,9 @@ impl Routing {
                 .command_once((retry, "run_reopened"), id, seen, by)
                 .await;
         }
+        if action == EffectAction::FailEndedCalls {
+            return self.fail_ended_calls(id, seen, by).await;
+        }
         self.answer_outcomes(action, id, seen, by).await
     }
 

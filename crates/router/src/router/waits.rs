@@ -7,14 +7,17 @@
 //! Only the runs of the page are read. A run may have more waits than a page holds; the next page then begins
 //! in the middle of the run.
 
+use std::collections::BTreeMap;
 use std::fmt;
 
 use crane_core::event::WaitKind;
-use crane_core::{Address, RunId, Timestamp};
-use crane_store::{Filter, Position, pages};
+use crane_core::run::OpenWaits;
+use crane_core::{Address, RunId, Timestamp, limits};
+use crane_store::{Filter, Page, Position, pages};
 use futures_util::TryStreamExt as _;
 use serde::Deserialize;
 use serde_json::value::RawValue;
+use tokio::time::Instant;
 
 use super::{Router, run_of};
 use crate::error::{ErrorKind, RouteError};
@@ -22,12 +25,14 @@ use crate::protocol::{ListedRun, Request, RunWaits};
 
 /// Longest address in a [`WaitPosition`], in bytes; those of steps are shorter.
 const ADDRESS_BYTES: usize = 1_000;
+/// In a [`WaitPosition`], an address that no step has, so that no wait of its run follows it.
+const AFTER_ALL_STEPS: &str = ":end";
 
 /// Which waits to list.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct WaitQuery {
     /// Only waits of these kinds; empty means all of [`WaitKind::ANSWERABLE`]. Questions about outcomes have the kind
-    /// [`OUTCOME`](crane_core::run::OpenWaits::OUTCOME).
+    /// [`OpenWaits::OUTCOME`].
     pub kinds: Vec<WaitKind>,
     /// Only waits of runs with all of these labels.
     pub labels: Vec<(String, String)>,
@@ -93,6 +98,8 @@ impl fmt::Display for WaitPosition {
 /// A page that is being filled.
 struct Filling {
     kinds: Vec<WaitKind>,
+    /// Whether every call in doubt counts as a wait of the kind `outcome`.
+    all_doubts: bool,
     /// If set, only ordinary runs with these labels count.
     within: Option<Vec<(String, String)>>,
     /// The page size plus one. The extra wait shows whether another page follows.
@@ -143,8 +150,23 @@ impl Router {
     /// When the store fails.
     pub async fn waits_within(
         &self,
+        query: WaitQuery,
+        label: Option<(String, String)>,
+    ) -> Result<WaitPage, RouteError> {
+        self.waits_with_doubts(query, label, false).await
+    }
+
+    /// As [`Router::waits_within`]. With `all_doubts`, the kind `outcome` stands for every call in doubt, also in runs that
+    /// have ended. Such a page may be short, or empty, although another one follows.
+    ///
+    /// # Errors
+    /// When the store fails.
+    #[doc(hidden)]
+    pub async fn waits_with_doubts(
+        &self,
         mut query: WaitQuery,
         label: Option<(String, String)>,
+        all_doubts: bool,
     ) -> Result<WaitPage, RouteError> {
         query.labels.extend(label.clone());
         let kinds = match query.kinds.is_empty() {
@@ -158,6 +180,7 @@ impl Router {
             ..Filter::default()
         };
         let mut filling = Filling {
+            all_doubts: all_doubts && kinds.contains(&OpenWaits::OUTCOME),
             kinds,
             within: label.map(|label| vec![label]),
             most: query.limit.saturating_add(1),
@@ -166,6 +189,9 @@ impl Router {
         let before = query.before.as_ref().map(|wait| wait.run);
         if let Some(WaitPosition { run, step }) = query.before {
             self.add_waits(run, Some(step), &mut filling).await?;
+        }
+        if filling.all_doubts {
+            return Box::pin(self.fill_with_doubts(&filter, before, filling)).await;
         }
         let mut pages = pages(before, filling.left(), |page| {
             self.list(filter.clone(), page)
@@ -180,6 +206,53 @@ impl Router {
                     break;
                 }
             }
+        }
+        filling.page()
+    }
+
+    /// Fills a page from two indexes of the store: the runs with open waits, and those that may have a call in doubt. Most
+    /// of the latter may turn out to have none, so the work is bounded like that of a search.
+    async fn fill_with_doubts(
+        &self,
+        filter: &Filter,
+        mut before: Option<Position>,
+        mut filling: Filling,
+    ) -> Result<WaitPage, RouteError> {
+        let until = Instant::now() + limits::SEARCH_TIME;
+        let in_doubt = Filter {
+            waits: Vec::new(),
+            in_doubt: true,
+            ..filter.clone()
+        };
+        while filling.left() > 0 {
+            let page = Page {
+                before,
+                ..Page::new(0, filling.most.max(limits::PARALLEL_READS))
+            };
+            // For each run, whether it is known to have a wait.
+            let mut runs = BTreeMap::new();
+            for (filter, has_wait) in [(&in_doubt, false), (filter, true)] {
+                let listed = self.list(filter.clone(), page).await?.runs.into_iter();
+                runs.extend(listed.map(|run| ((run.outline.created_at, run.id), has_wait)));
+            }
+            let runs = Vec::from_iter(runs.into_iter().rev().take(page.limit));
+            let unsure = runs.iter().filter(|(_, has_wait)| !has_wait);
+            let unsure = Vec::from_iter(unsure.map(|((_, id), _)| *id));
+            let doubted = Box::pin(self.runtime.with_doubts(unsure)).await?;
+            for &(run, has_wait) in &runs {
+                if filling.left() > 0 && (has_wait || doubted.contains(&run.1)) {
+                    self.add_waits(run, None, &mut filling).await?;
+                }
+            }
+            let Some(&(last, _)) = runs.last().filter(|_| runs.len() == page.limit) else {
+                break;
+            };
+            if filling.left() > 0 && Instant::now() >= until {
+                let next = Some(WaitPosition::new(last, Address::new(AFTER_ALL_STEPS)));
+                let waits = filling.page()?.waits;
+                return Ok(WaitPage { waits, next });
+            }
+            before = Some(last);
         }
         filling.page()
     }
@@ -202,6 +275,7 @@ impl Router {
         let request = Request::Waits(Box::new(RunWaits {
             kinds: kinds.filter(|kind| *kind != WaitKind::Diverged).collect(),
             diverged: filling.kinds.contains(&WaitKind::Diverged),
+            all_doubts: filling.all_doubts,
             after,
             limit: filling.left(),
         }));

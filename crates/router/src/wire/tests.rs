@@ -157,6 +157,7 @@ fn questions_arrive_as_they_were_sent() {
             }),
         })),
         Request::Waits(Box::new(RunWaits {
+            all_doubts: false,
             diverged: false,
             kinds: vec![WaitKind::Ask],
             after: Some(Address::new("page.3.ask")),

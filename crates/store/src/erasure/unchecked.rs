@@ -2,11 +2,12 @@
 //! them yet. Retention keeps such runs for a while longer.
 //!
 //! Only a run that is [in doubt](crate::Summary::is_certain) can be unchecked. Its events and its *receipts* show
-//! whether it is. Receipts are small keyed values that are stored with a run, and here they hold people's checks and
+//! whether it is. Receipts are small keyed values that are stored with a run, and here they hold people's checks, their answers and
 //! results that arrived late.
 
 use std::collections::BTreeMap;
 
+use crane_core::run::DoubtRecord;
 use crane_core::{Run, RunId, Seq};
 
 use super::attachments;
@@ -25,6 +26,13 @@ pub fn late_results_name(run: &Run) -> String {
     format!("late/{}", run.created_at.0)
 }
 
+/// The name prefix of the attachments that say what has become of a run's calls after they had ended in doubt. A slash
+/// and a number follow.
+#[doc(hidden)]
+pub fn doubt_records_name(run: &Run) -> String {
+    format!("doubts/{}", run.created_at.0)
+}
+
 /// A cache of the results of [`is_unchecked`], by run, last sequence number and number of receipts.
 pub(crate) type Verdicts = BTreeMap<(RunId, Seq, usize), bool>;
 
@@ -40,6 +48,12 @@ pub(crate) fn is_unchecked(id: RunId, events: &Encoded, receipts: &[(String, Str
             Some((key.strip_prefix(&prefix)?.strip_prefix('/')?, value))
         })
     };
+    let records = below(attachments::key(id, &doubt_records_name(&run)));
+    let records = BTreeMap::from_iter(records.filter_map(|(number, value)| {
+        let record: DoubtRecord = serde_json::from_str(value).ok()?;
+        Some((number.parse::<usize>().ok()?, record))
+    }));
+    run.learn(records.into_values());
     let late = below(attachments::key(id, &late_results_name(&run)));
     run.show_late_results(
         late.filter_map(|(_, value)| serde_json::from_str(value).ok())

@@ -237,6 +237,29 @@ class LateResult(BaseModel):
     step: Annotated[str, Field(description="The address of the step.")]
 
 
+class LateSettlement(BaseModel):
+    """
+    What has become of a call after it had ended in doubt.
+    """
+
+    model_config = ConfigDict(
+        extra="allow",
+        protected_namespaces=(),
+    )
+    at: Annotated[AwareDatetime, Field(description="When it was settled.")]
+    attempt: Annotated[int, Field(description="The attempt.", ge=0)]
+    by: Annotated[str | None, Field(description="The person or token, if it has a name.")] = None
+    comment: Annotated[
+        str | None, Field(description="What the person has written, or the reason that the look-up has given.")
+    ] = None
+    how: Annotated[
+        str,
+        Field(description="`assumed` or `reconciled` if the call was done, and `failed` or `no_effect` if it was not."),
+    ]
+    output: Annotated[Any | None, Field(description="Its output, if it was done.")] = None
+    step: Annotated[str, Field(description="The address of the step.")]
+
+
 class OutcomeCheck(BaseModel):
     """
     The record that a person has checked all unknown outcomes of an ended run.
@@ -265,7 +288,19 @@ class OutcomeQuestion(BaseModel):
     )
     arguments: Annotated[Any, Field(description="The input of the call.")]
     attempt: Annotated[int, Field(description="The attempt whose outcome is not known.", ge=0)]
+    ended: Annotated[
+        bool | None,
+        Field(
+            description="Whether the call has ended. An answer then changes lists, guards and undos, and cannot repeat the call."
+        ),
+    ] = None
     error: Annotated[str, Field(description="How that attempt ended.")]
+    found: Annotated[
+        Any | None,
+        Field(
+            description="What a look-up has found after the call's end. Another run may have made that effect, so it settles nothing."
+        ),
+    ] = None
     late_result: LateResult | None = None
     problem: Annotated[str | None, Field(description="Why the last look-up has settled nothing.")] = None
     reference: Annotated[str | None, Field(description="What identifies the call to the outside.")] = None
@@ -1117,7 +1152,7 @@ class RunSummary(BaseModel):
     undos_kept_back: Annotated[
         bool | None,
         Field(
-            description="Whether the run has ended during a doubt, so that its undos wait for `POST /runs/{id}/undo`."
+            description="Whether the run has ended during a doubt, so that its undos wait until the call is settled, or for `POST /runs/{id}/undo`."
         ),
     ] = None
     rewound: Annotated[
@@ -1294,7 +1329,7 @@ class Run(BaseModel):
     undos_kept_back: Annotated[
         bool | None,
         Field(
-            description="Whether the run has ended during a doubt, so that its undos wait for `POST /runs/{id}/undo`."
+            description="Whether the run has ended during a doubt, so that its undos wait until the call is settled, or for `POST /runs/{id}/undo`."
         ),
     ] = None
     possible_effects: Annotated[
@@ -1326,6 +1361,10 @@ class Run(BaseModel):
         Field(
             description="The person for whom an application acts. An approval with `not_submitter` excludes a caller with this name or subject."
         ),
+    ] = None
+    late_settlements: Annotated[
+        list[LateSettlement] | None,
+        Field(description="What has become of calls after they had ended in doubt, if any were settled."),
     ] = None
 
 

@@ -201,6 +201,8 @@ export interface WaitFilter {
   kind?: 'approval' | 'ask' | 'signal' | 'diverged' | 'outcome'
   /** Whether the questions about calls in doubt are listed with the others. Default: false. */
   outcomes?: boolean
+  /** Whether every call in doubt is listed: also those of ended runs, those without `reconcile`, and undos. */
+  allDoubts?: boolean
   labels?: Record<string, string>
   /** Default: 100. */
   limit?: number
@@ -348,9 +350,16 @@ export class Client extends Administration {
     return this.#json('POST', runPath(run, 'resume'))
   }
 
-  /** Runs the undos that have failed or were kept back in a failed or cancelled run. */
-  undo(run: RunRef, { refuseUnknownOutcomes }: Pick<RetryOptions, 'refuseUnknownOutcomes'> = {}): Promise<Run> {
-    return this.#json('POST', runPath(run, 'undo'), { data: guard(refuseUnknownOutcomes) })
+  /**
+   * Runs the undos that have failed or were kept back in a failed or cancelled run. A call in doubt is looked up once
+   * more. If that finds nothing, its undo fails without being called, unless `anyway` is set.
+   */
+  undo(
+    run: RunRef,
+    { refuseUnknownOutcomes, anyway }: Pick<RetryOptions, 'refuseUnknownOutcomes'> & { anyway?: boolean } = {},
+  ): Promise<Run> {
+    const data = anyway ? { ...guard(refuseUnknownOutcomes), anyway } : guard(refuseUnknownOutcomes)
+    return this.#json('POST', runPath(run, 'undo'), { data })
   }
 
   /** Resumes a failed or cancelled run. Name each step with an unknown outcome in `assume` or in `repeat`. */
@@ -428,12 +437,18 @@ export class Client extends Administration {
   }
 
   /** Returns the steps that wait for an approval, an answer or a signal. */
-  async waits({ kind, outcomes, labels, limit = 100 }: WaitFilter = {}): Promise<OpenWait[]> {
+  async waits({ kind, outcomes, allDoubts, labels, limit = 100 }: WaitFilter = {}): Promise<OpenWait[]> {
     const waits: OpenWait[] = []
     let before: string | undefined
     do {
       const page = query(
-        { kind, outcomes: outcomes ? 'true' : undefined, before, limit: Math.min(limit - waits.length, 100) },
+        {
+          kind,
+          outcomes: outcomes ? 'true' : undefined,
+          all_doubts: allDoubts ? 'true' : undefined,
+          before,
+          limit: Math.min(limit - waits.length, 100),
+        },
         labels,
       )
       const response = await this.#transport.request('GET', `/waits${page}`)

@@ -69,7 +69,8 @@ impl Run {
                 && self.is_body_running(step)
         };
         let mut calls = calls.into_iter();
-        self.address(calls.find(|step| self.must_be_named(*step, how) || goes_on(*step))?)
+        let call = calls.find(|step| self.must_be_named(*step, how) || goes_on(*step));
+        self.address(call.or_else(|| self.step_undone_by_settlement())?)
     }
 
     /// Applies an order. An order that both retries and cancels does both, so that a delayed earlier order cannot
@@ -122,6 +123,11 @@ impl Run {
                 .events
                 .extend(released.map(|step| self.release_of(step)));
             cx.decision.events.extend(warnings.into_iter().flatten());
+            if order.command != Command::Undo && !self.must_restart(&order) {
+                for (step, output) in self.settled_for_retry() {
+                    cx.note(self.settled_completion(step, output));
+                }
+            }
         }
         // With each new attempt of its step, the parent computes a new budget for the child.
         let is_retry = self

@@ -28,19 +28,19 @@ use crate::workflow::present;
 /// The data of a signal that answers the question about a call.
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
-struct Answer {
-    outcome: Choice,
+pub(super) struct Answer {
+    pub(super) outcome: Choice,
     /// The output to assume. Only [`Choice::Assume`] has one.
     #[serde(default, deserialize_with = "present")]
-    output: Option<Json>,
+    pub(super) output: Option<Json>,
     /// The attempt that the answer is about, if the sender names it.
-    attempt: Option<Attempt>,
-    comment: Option<Arc<str>>,
+    pub(super) attempt: Option<Attempt>,
+    pub(super) comment: Option<Arc<str>>,
 }
 
 #[derive(Clone, Copy, PartialEq, Deserialize)]
 #[serde(rename_all = "snake_case")]
-enum Choice {
+pub(super) enum Choice {
     /// The call has had its effect.
     Assume,
     /// The call is to be made again.
@@ -242,7 +242,7 @@ fn settle_as_answered(
 
 /// Parses the answer in a signal. It is refused if it was sent as an approval or as a chat message, or by a sender who
 /// may give only some kinds of signal.
-fn read_answer(run: &Run, step: StepIndex, signal: &Signal) -> Result<Answer, Rejected> {
+pub(super) fn read_answer(run: &Run, step: StepIndex, signal: &Signal) -> Result<Answer, Rejected> {
     let name = run.name_of(step);
     if signal.kind == SignalKind::Decision {
         return Err(Rejected::NoApproval(name));
@@ -258,7 +258,12 @@ fn read_answer(run: &Run, step: StepIndex, signal: &Signal) -> Result<Answer, Re
     Ok(answer)
 }
 
-fn check_size(run: &Run, answer: &Answer, nesting: usize, limits: &Limits) -> Result<(), Rejected> {
+pub(super) fn check_size(
+    run: &Run,
+    answer: &Answer,
+    nesting: usize,
+    limits: &Limits,
+) -> Result<(), Rejected> {
     if let Some(comment) = &answer.comment
         && comment.len() > ERROR_BYTES
     {

@@ -45,7 +45,24 @@ impl Run {
             .map(|(step, _)| *step)
     }
 
-    /// Whether the run undoes nothing until a person asks for it, since a call was cut off before it was settled.
+    /// Whether a call with `reconcile` was settled after its end, and the run has no event for that yet.
+    pub(in crate::run) fn has_unrecorded_reconciled_call(&self) -> bool {
+        let mut calls = self.facts.calls.doubts.calls();
+        calls.any(|step| self.unrecorded_settlement(step).is_some())
+    }
+
+    /// Whether the run may have look-ups to make, or undos to go on with, after its end.
+    #[doc(hidden)]
+    pub fn may_have_work_after_end(&self) -> bool {
+        let doubts = &self.facts.calls.doubts;
+        doubts.is_used()
+            && (!doubts.outliving.is_empty()
+                || !doubts.aftermaths.is_empty()
+                || !doubts.children_in_doubt.is_empty()
+                || self.may_have_doubt_records() && self.has_undos_left())
+    }
+
+    /// Whether the run undoes nothing for now, since a call was cut off before it was settled.
     pub fn keeps_undos_back(&self) -> bool {
         let doubts = &self.facts.calls.doubts;
         let is_unsettled =

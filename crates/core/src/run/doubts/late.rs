@@ -58,8 +58,12 @@ impl Run {
     /// The calls of which an attempt was settled as having had no effect, and has then reported a success.
     pub(in crate::run) fn contradicted_calls(&self) -> BTreeSet<StepIndex> {
         let without_effect = &self.facts.calls.doubts.without_effect;
+        let settled_late = self.late_settlements();
         late_successes(self)
-            .filter(|attempt| without_effect.contains(attempt))
+            .filter(|attempt| match settled_late.get(attempt) {
+                Some(settlement) => !settlement.how.had_effect(),
+                None => without_effect.contains(attempt),
+            })
             .map(|(step, _)| step)
             .collect()
     }
@@ -67,8 +71,13 @@ impl Run {
     /// Whether the last attempt of a call was settled as having had no effect, and then reported a success. A retry
     /// would repeat that call.
     pub(in crate::run) fn is_contradicted(&self, step: StepIndex) -> bool {
+        self.was_settled_without_effect(step) && self.has_succeeded_late(step)
+    }
+
+    /// Whether the last attempt of a call has reported a success after its end.
+    pub(super) fn has_succeeded_late(&self, step: StepIndex) -> bool {
         let last = (step, self.last_attempt(step));
-        self.was_settled_without_effect(step) && late_successes(self).any(|it| it == last)
+        late_successes(self).any(|it| it == last)
     }
 }
 

@@ -58,7 +58,7 @@ pub(super) struct LookUp {
 /// The output of a look-up.
 #[derive(Deserialize)]
 #[serde(rename_all = "snake_case")]
-enum Finding {
+pub(super) enum Finding {
     /// The call has had its effect, and this is its output.
     Found(Json),
     /// The service does not know the call. Its request may still be on the way.
@@ -173,7 +173,7 @@ pub(in crate::run) fn look_up_reported(
 }
 
 /// What a look-up has found. An error of the look-up itself says nothing about the call.
-fn read_finding(outcome: Outcome) -> Result<Finding, Arc<str>> {
+pub(super) fn read_finding(outcome: Outcome) -> Result<Finding, Arc<str>> {
     match outcome {
         Outcome::Traced(outcome, _) => read_finding(*outcome),
         Outcome::Completed(output) => serde_json::from_str(output.as_str())

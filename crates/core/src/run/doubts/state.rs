@@ -11,6 +11,7 @@ use serde_json::Value;
 
 use super::look_up::{LookUp, LookUpNumber};
 use super::pending::PendingAnswer;
+use super::records::Aftermaths;
 use crate::event::{Reconcile, Settled};
 use crate::ids::{Attempt, StepIndex};
 use crate::retry::RetryPolicy;
@@ -96,6 +97,12 @@ pub(in crate::run) struct Doubts {
     pub(super) look_up_bytes: usize,
     /// The attempts that were settled as having had no effect. A late result may contradict that.
     pub(super) without_effect: BTreeSet<(StepIndex, Attempt)>,
+    /// The calls that have ever failed with an error that may hide an effect.
+    pub(super) raised: BTreeSet<StepIndex>,
+    /// What has become known about attempts after they had ended in doubt.
+    pub(super) aftermaths: Aftermaths,
+    /// The attempts whose look-ups go on after the end of the run.
+    pub(super) outliving: BTreeSet<(StepIndex, Attempt)>,
     /// The steps whose child runs have begun a call with `reconcile`.
     pub(super) reconciling_children: BTreeSet<StepIndex>,
     /// The steps whose child runs have ended with a call in doubt, each with its attempt at that time.
@@ -114,6 +121,9 @@ impl Unused for Doubts {
             result_schemas: BTreeMap::new(),
             look_up_bytes: 0,
             without_effect: BTreeSet::new(),
+            raised: BTreeSet::new(),
+            aftermaths: BTreeMap::new(),
+            outliving: BTreeSet::new(),
             reconciling_children: BTreeSet::new(),
             children_in_doubt: BTreeMap::new(),
             reference_changes: BTreeMap::new(),
@@ -232,6 +242,9 @@ impl Run {
 
     /// What has settled the last attempt of a call, if that was in doubt.
     pub fn settlement(&self, step: StepIndex) -> Option<Settled> {
+        if let Some(late) = self.late_settlement(step) {
+            return Some(late.how);
+        }
         Some(self.settlement_of(step, self.last_attempt(step))?.0)
     }
 

@@ -41,6 +41,8 @@ pub enum Precondition {
     },
     /// No call of the run is in doubt.
     NoDoubt,
+    /// The run has ended in this round, and has not been opened again since.
+    EndedIn(Round),
 }
 
 impl Precondition {
@@ -56,6 +58,7 @@ impl Precondition {
     pub fn holds_for(self, run: &Run) -> bool {
         match self {
             Self::Certain { .. } => self == Self::certain(run) && run.uncertain_call().is_none(),
+            Self::EndedIn(round) => run.round == round && run.status().is_ended(),
             Self::NoDoubt => run.calls_in_doubt().next().is_none(),
         }
     }

@@ -59,6 +59,7 @@ impl Run {
     /// looks at the individual steps only if the run has ended.
     pub fn may_have_unknown_calls(&self) -> bool {
         !self.facts.calls.doubts.without_effect.is_empty()
+            || (self.late_settlements().values()).any(|it| !it.how.had_effect())
             || !self.facts.calls.unanswered.is_empty()
                 && (!self.status().is_ended() || self.unknown_calls().next().is_some())
     }
@@ -67,6 +68,7 @@ impl Run {
     /// [`Self::unanswered_attempts`] has none for any step.
     pub fn may_have_late_results(&self) -> bool {
         self.round.0 > 1
+            || !self.late_settlements().is_empty()
             || self.calls_in_doubt().next().is_some()
             || !self.facts.calls.doubts.without_effect.is_empty()
             || self.facts.undos.bodies.is_any_overtaken()
@@ -140,9 +142,10 @@ impl Run {
         self.facts.undos.is_used() && self.status().is_ended() && self.count_undos().failed > 0
     }
 
-    /// False only if the run has nothing to check, whatever late results may come.
+    /// False only if the run has no call in doubt and nothing to check, whatever late results may come.
     pub fn may_need_check(&self) -> bool {
         self.may_have_unknown_calls()
+            || self.may_have_other_doubts()
             || self.has_undos_left()
             || self.facts.undos.bodies.is_any_overtaken()
     }
@@ -172,6 +175,7 @@ fn unanswered_numbers(run: &Run, step: StepIndex) -> Range<u32> {
     // If the step has not started since the retry, or was assumed to be done, its last attempt is such a one too.
     let is_last_unanswered = run.is_outcome_unknown(step)
         || state.is_in_doubt()
+        || run.late_settlement(step).is_some()
         || run.was_undone_unanswered(step)
         || is_retried && (is_assumed || state.started_at.is_none());
 

@@ -92,7 +92,13 @@ impl Run {
     fn state_without_result(&self, step: StepIndex, state: &StepState) -> EffectState {
         let hides_effect =
             |error: &ToolError| error.kind == ErrorKind::Transient && !error.had_no_effect();
-        if state.is_unanswered {
+        if let Some(settlement) = self.late_settlement(step) {
+            match settlement.how.had_effect() {
+                true if self.undone_with(step).is_some() => EffectState::Undone,
+                true => EffectState::Done,
+                false => EffectState::NotDone,
+            }
+        } else if state.is_unanswered {
             EffectState::InDoubt(Doubted::Unanswered)
         } else if state.error.as_ref().is_some_and(hides_effect) && self.settlement(step).is_none()
         {

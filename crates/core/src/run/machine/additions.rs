@@ -42,6 +42,10 @@ impl Run {
             }
             AddedEvent::SignalReturned {} => step.is_some_and(|step| self.may_return_signal(step)),
             AddedEvent::OtherRunSeen(_) => status.is_some(),
+            AddedEvent::CallSettledLate { .. }
+            | AddedEvent::DoubtOutlivesRun {}
+            | AddedEvent::UndoWithheld {}
+            | AddedEvent::UndoAllowed {} => status.is_some(),
             AddedEvent::CleanUpSet {} => status == Some(StepStatus::Pending),
             AddedEvent::RunCleaningUp {} => step.is_none() && self.is_undoing(),
             AddedEvent::BodyReturned { .. } => status.is_some(),
@@ -96,6 +100,10 @@ impl Run {
             AddedEvent::CallSettled { how, .. } => {
                 doubts::fold_call_settled(self, step, how, record)
             }
+            AddedEvent::CallSettledLate { .. }
+            | AddedEvent::UndoWithheld {}
+            | AddedEvent::UndoAllowed {} => doubts::fold_aftermath(self, addition, record),
+            AddedEvent::DoubtOutlivesRun {} => doubts::fold_doubt_outlives_run(self, record),
             AddedEvent::PeopleNamed(people) => match &mut self.facts.origin.people {
                 Some(known) => known.add(&people),
                 none => *none = Some(Box::new(people)),

@@ -13,7 +13,7 @@
 //! * budget: `run_out_of_time`
 //! * calls: `record_untaken`
 //! * child: `order_children`
-//! * doubts: `intercept_failures`
+//! * doubts: `intercept_failures`, `record_learned`
 //! * replays: `skip_idle_time`
 //! * rewinds: `follow_marks`
 //! * threads: `look_for_messages`
@@ -93,6 +93,7 @@
 //! * approvals: `lapse_approval`, `note_consent`
 //! * calls: `enqueue`, `enter_tool_queue`, `give_out`, `leave_tool_queue`
 //! * child: `accept_child`, `close_child`, `request_child`
+//! * doubts: `track_failure`
 //! * fork: `inherit_record`, `keep`, `note_fresh`, `reuse_calls`, `take_inherited`, `take_source_children`
 //! * replays: `note_approximate`
 //! * retry: `make_due`, `reopen_call`, `restore_kept`, `resume_group`
@@ -109,7 +110,7 @@
 //! * approvals: `note_terms`
 //! * doubts: `allows`, `fold_call_in_doubt`, `fold_call_settled`, `fold_child_in_doubt`, `fold_child_reconciles`,
 //!   `fold_look_up_ended`, `fold_look_up_requested`, `fold_look_up_started`, `fold_outcome_asked`, `fold_reconcile_set`,
-//!   `fold_assumption_refused`, `fold_result_assumed`
+//!   `fold_assumption_refused`, `fold_result_assumed`, `fold_aftermath`, `fold_doubt_outlives_run`
 //! * effects: `fold_other_run_seen`
 //! * rewinds: `fold_rewind_cleared`, `fold_run_rewound`
 //! * threads: `fold_earlier_turns_named`, `keep_grounds`, `keep_stopped_text`

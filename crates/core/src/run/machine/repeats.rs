@@ -50,8 +50,12 @@ impl Run {
     /// Whether an at-most-once call stops even a repetition that is not guarded, unless a person names it. A call that
     /// is done keeps its result unless its input changes, so that one is checked when it starts.
     pub(in crate::run) fn must_be_named(&self, step: StepIndex, how: Repetition) -> bool {
+        // A call that was settled as done has no result to keep. A retry completes it, but a restart would make it again.
+        let is_settled_as_done = how == Repetition::Anew
+            && self.settled_output(step).is_some()
+            && self.status_of(step) != Some(StepStatus::Completed);
         self.is_call_at_most_once(step)
-            && self.effect_state(step).is_in_doubt()
+            && (self.effect_state(step).is_in_doubt() || is_settled_as_done)
             && self.ruling_on_repeat(step, how, false) == Ruling::Ask
     }
 
@@ -69,7 +73,9 @@ impl Run {
             Repetition::Retry => (self.retried_effects().into_iter())
                 .chain(self.tried_undos())
                 .collect(),
-            Repetition::Anew => (self.possible_effects().chain(self.unknown_calls())).collect(),
+            Repetition::Anew => (self.possible_effects().chain(self.unknown_calls()))
+                .chain(self.calls_settled_as_done())
+                .collect(),
         };
         calls.retain(|step| self.ruling_on_repeat(*step, how, true) == Ruling::Ask);
         calls
@@ -77,7 +83,8 @@ impl Run {
 
     /// The undos that were tried without success, and that could have had an effect.
     fn tried_undos(&self) -> impl Iterator<Item = StepIndex> {
-        let tried = (self.facts.undos.done.iter()).filter(|(_, done)| done.is_tried);
+        let tried = (self.facts.undos.done.iter())
+            .filter(|(step, done)| done.is_tried && !self.is_undone_by_settlement(**step));
         let undos = tried.filter_map(|(step, _)| self.facts.graph.undo_of(*step));
         undos.filter(|undo| !self.definition(*undo).is_some_and(Step::is_pure))
     }

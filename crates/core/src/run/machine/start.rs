@@ -102,6 +102,12 @@ impl Run {
             }
             return Ok(());
         }
+        if self.facts.undos.is_used()
+            && let Some(end) = self.spare_undo(step)
+        {
+            cx.note(end);
+            return Ok(());
+        }
         if definition.is_some_and(Step::is_child) {
             return self.begin_child(cx, step);
         }

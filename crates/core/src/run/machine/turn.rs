@@ -165,6 +165,7 @@ impl Run {
         }
         // An ended run records no rewinds. If this command has reopened it, it must catch up before it starts a call.
         rewinds::follow_marks(self, cx);
+        doubts::record_learned(self, cx);
         if let Some(step) = proxied {
             self.after_proxied(cx, step);
         }

@@ -45,6 +45,13 @@ impl Run {
     ) -> Result<Vec<Fact>, Rejected> {
         let options = &retry.options;
         let refuse = |problem: String| Err(Rejected::RetryOptions(problem));
+        if let Some(step) = self.step_undone_by_settlement() {
+            return refuse(format!(
+                "the undo of {} was settled as done, and the run has yet to record that; repeat its undos first, which \
+                 does not make that one again (crane runs undo)",
+                self.name_of(step)
+            ));
+        }
         let starting_over = self.starting_over();
         // First release the completed at-most-once calls and the child runs in the named steps.
         let (mut events, mut valid_names) = self.released_by(&options.repeat, &starting_over);
@@ -90,6 +97,12 @@ impl Run {
             };
             events.push(event.of(step, state.attempt));
         }
+        for (step, output) in self.settled_for_retry() {
+            let id = self.name_of(step);
+            if !options.repeat.contains(&id) && !options.assume.contains_key(&id) {
+                events.push(self.settled_completion(step, output));
+            }
+        }
         // A worker may still be executing a call that got no answer. Repeating it now could have the effect twice,
         // whatever the user has found out, so such a call can only be assumed.
         let is_running = |step: &&StepIndex| {
@@ -98,6 +111,8 @@ impl Run {
             is_unanswered
                 && self.is_body_running(**step)
                 && !options.assume.contains_key(&self.name_of(**step))
+                && (self.settled_output(**step).is_none()
+                    || options.repeat.contains(&self.name_of(**step)))
         };
         let named = Vec::from_iter(options.repeat.iter().filter_map(|id| self.find(id)));
         let running = starting_over.iter().chain(&named).find(is_running);

@@ -15,6 +15,7 @@ use crate::json::Json;
 use crate::model::History;
 use crate::plan::Plan;
 use crate::run::child::slice::SliceInput;
+use crate::run::doubts::Aftermaths;
 use crate::run::values::payloads::PayloadCache;
 use crate::run::workflow::Rehearsal;
 use crate::run::{EarlierCall, Rewinds, Run, RunningBodies};
@@ -39,6 +40,10 @@ pub(in crate::run) struct Live {
     pub(in crate::run) catalog: TurnCatalog,
     /// Tells whether a worker is still running an attempt that the run has already ended.
     pub(in crate::run) bodies: Option<Arc<dyn RunningBodies>>,
+    /// What the run has learned from the records beside it, and has no events for yet.
+    pub(in crate::run) aftermaths: Option<Box<Aftermaths>>,
+    /// Whether the run may record that a doubt outlives it.
+    pub(in crate::run) may_outlive: bool,
     /// The store's marks of rewinds, if it has any.
     pub(in crate::run) rewinds: Option<Arc<Rewinds>>,
     /// Whether the task queues enforce the timeouts of attempts that are with a worker. If so, the run sets no timer

@@ -276,6 +276,20 @@ impl Run {
         self.facts.undos.undoing.is_some()
     }
 
+    /// Whether the undo of a step has ended in doubt and was settled as done, which only the next repeat of undos records.
+    pub(in crate::run) fn is_undone_by_settlement(&self, step: StepIndex) -> bool {
+        let done = self.facts.undos.done.get(&step);
+        let undo = self.facts.graph.undo_of(step);
+        done.is_some_and(|done| done.is_tried)
+            && undo.is_some_and(|undo| self.settled_output(undo).is_some())
+    }
+
+    /// A step for which [`Self::is_undone_by_settlement`] holds. A retry would take its effect to stand.
+    pub(in crate::run) fn step_undone_by_settlement(&self) -> Option<StepIndex> {
+        let mut steps = self.facts.undos.done.keys().copied();
+        steps.find(|step| self.is_undone_by_settlement(*step))
+    }
+
     /// Whether a step was undone since the last retry.
     pub fn is_undone(&self, step: StepIndex) -> bool {
         self.facts.undos.undone.contains(&step)
@@ -289,7 +303,10 @@ impl Run {
         // A run that is about to fail or be cancelled will undo all of its entries, and any open run its clean-ups.
         // Otherwise an effect is in question only if a failed try of its undo may have gone through.
         let owed = self.facts.undos.done.iter().filter(move |(step, done)| {
-            is_ending || is_open && self.has_clean_up(**step) || done.undo_round.is_some()
+            is_ending
+                || is_open && self.has_clean_up(**step)
+                || done.undo_round.is_some()
+                || self.is_undone_by_settlement(**step)
         });
         owed.map(|(step, _)| step)
             .chain(&self.facts.undos.undone)
@@ -352,12 +369,15 @@ impl Run {
             // The step's effect is now known to be gone, so a retry makes a new call with a new idempotency key.
             self.change(undone, |state| state.is_unanswered = false);
         }
+        let undo = self.facts.graph.undo_of(undone);
+        let was_called = self.facts.undos.is_by_child(undone)
+            || undo.is_some_and(|undo| self.step(undo).is_some_and(|it| it.input.is_some()));
         if matches!(status, StepStatus::Completed | StepStatus::Skipped) {
             self.facts.undos.done.remove(&undone);
             self.facts.undos.bodies.set_late_output(undone, None);
         } else if let Some(done) = self.facts.undos.done.get_mut(&undone) {
             done.undo_round = key_round;
-            done.is_tried = true;
+            done.is_tried |= was_called;
         }
     }
 }

@@ -44,9 +44,10 @@ impl Run {
     /// Whether this event shows that the body of the step's last attempt is over, or has never begun.
     fn has_returned(&self, step: StepIndex, event: &Event) -> bool {
         // A look-up or a person can settle an attempt while its body goes on.
-        let is_settled_by_others = self
-            .settlement(step)
-            .is_some_and(|how| how != Settled::Late);
+        let is_settled_by_others = self.late_settlement(step).is_none()
+            && self
+                .settlement(step)
+                .is_some_and(|how| how != Settled::Late);
         if is_settled_by_others && !self.has_reported_its_error(step) {
             return false;
         }

@@ -12,7 +12,7 @@ use super::step::without_credentials;
 use crate::event::Labels;
 use crate::ids::{Address, Attempt, RunId, StepIndex, ToolName};
 use crate::json::Json;
-use crate::run::{LateResult, OpenWaits, Run, rewinds};
+use crate::run::{LateFinding, LateResult, OpenWaits, Run, rewinds};
 use crate::time::Timestamp;
 
 /// Why a call is in doubt, and the progress of the look-ups that check whether it took effect.
@@ -84,6 +84,10 @@ struct CallView<'a> {
     #[serde(skip_serializing_if = "Option::is_none")]
     late_result: Option<&'a LateResult>,
     #[serde(skip_serializing_if = "std::ops::Not::not")]
+    ended: bool,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    found: Option<&'a Json>,
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
     rewound: bool,
     #[serde(skip_serializing_if = "Option::is_none")]
     result_schema: Option<&'a Value>,
@@ -104,7 +108,7 @@ pub(super) fn question_text(run: &Run, step: StepIndex) -> Option<String> {
         format!(
             "Was {target} already called, and perhaps undone, in a run whose records may be lost?"
         )
-    } else if run.doubt(step)?.is_of_rewind {
+    } else if run.doubt(step).is_some_and(|doubt| doubt.is_of_rewind) {
         format!("Was {target} already called, in a time whose records may be lost?")
     } else {
         format!("Did the call of {target} take effect?")
@@ -113,28 +117,45 @@ pub(super) fn question_text(run: &Run, step: StepIndex) -> Option<String> {
 
 /// The question about the outcome of a call, as an entry of a list of waits; `None` unless a person is asked.
 pub fn outcome_question_view(run: &Run, step: StepIndex) -> Option<impl Serialize + '_> {
-    let doubt = run.doubt(step)?;
-    let address = run.address(step)?;
+    run.doubt(step)?.open_since()?;
+    doubt_question_view(run, step)
+}
+
+/// As [`outcome_question_view`], for any call in doubt: also one that is still being looked up, or that has ended.
+#[doc(hidden)]
+pub fn doubt_question_view(run: &Run, step: StepIndex) -> Option<impl Serialize + '_> {
+    let (doubt, state, address) = (run.doubt(step), run.step(step)?, run.address(step)?);
+    let (since, problem) = match (doubt, run.last_finding(step)) {
+        (Some(doubt), _) => (
+            doubt.open_since().unwrap_or(doubt.since),
+            doubt.problem.as_deref(),
+        ),
+        (None, Some(LateFinding::Problem(problem))) => (state.completed_at?, Some(&**problem)),
+        (None, Some(LateFinding::Found(_)) | None) => (state.completed_at?, None),
+    };
+    let error = doubt.map(|doubt| &doubt.error).or(state.error.as_ref());
     let mut late = run.late_results().iter();
     Some(QuestionView {
         run_id: run.id,
         kind: OpenWaits::name(OpenWaits::OUTCOME),
         text: question_text(run, step)?,
         schema: (),
-        since: doubt.open_since()?,
+        since,
         expires_at: (),
         labels: (run.accepted.as_deref()).map_or(&NO_LABELS, |accepted| &accepted.labels),
         outcome: CallView {
             target: target(run, step)?,
-            arguments: run.step(step)?.input.as_ref().map(without_credentials),
+            arguments: state.input.as_ref().map(without_credentials),
             reference: run.reference(step),
-            attempt: doubt.attempt,
-            error: &doubt.error.message,
-            problem: doubt.problem.as_deref(),
+            attempt: state.attempt,
+            error: error.map_or("it was cancelled before it had answered", |it| &it.message),
+            problem,
+            ended: doubt.is_none(),
+            found: run.found_output(step),
             late_result: late.rfind(|late| late.step == address),
-            rewound: doubt.is_of_rewind,
+            rewound: doubt.is_some_and(|doubt| doubt.is_of_rewind),
             result_schema: run.result_schema(step),
-            refused_result: doubt.refused_result.as_deref(),
+            refused_result: doubt.and_then(|doubt| doubt.refused_result.as_deref()),
         },
         step: address,
         warning: run.question_warning(step),

@@ -288,7 +288,8 @@ impl Run {
         let unknown = record
             .unknown
             .range((target.clone(), StepIndex(0))..=(target.clone(), StepIndex(u32::MAX)));
-        let unknown = Vec::from_iter(unknown.map(|(_, step)| *step).filter(still_counts));
+        let unknown = unknown.map(|(_, step)| *step).filter(still_counts);
+        let unknown = Vec::from_iter(unknown.filter(|it| !self.was_settled_without_effect(*it)));
         // Rule 3: a step may have been renamed, so the targets need not be equal. That is suspected if both calls are
         // at most once, and in a strict workflow for any two calls.
         let is_strict = self.is_strict(workflow);

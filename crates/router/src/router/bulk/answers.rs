@@ -31,6 +31,16 @@ struct Question {
 #[derive(Deserialize)]
 struct Call {
     attempt: u32,
+    #[serde(default)]
+    ended: bool,
+    #[serde(default, deserialize_with = "is_present")]
+    found: bool,
+    #[serde(default, deserialize_with = "is_present")]
+    late_result: bool,
+}
+
+fn is_present<'de, D: serde::Deserializer<'de>>(member: D) -> Result<bool, D::Error> {
+    serde::de::IgnoredAny::deserialize(member).map(|_| true)
 }
 
 impl Routing {
@@ -44,6 +54,7 @@ impl Routing {
         by: By,
     ) -> Result<(), RouteError> {
         let request = Request::Waits(Box::new(RunWaits {
+            all_doubts: false,
             kinds: Vec::new(),
             diverged: true,
             after: None,
@@ -96,6 +107,7 @@ impl Routing {
         by: By,
     ) -> Result<(), RouteError> {
         let request = Request::Waits(Box::new(RunWaits {
+            all_doubts: false,
             kinds: vec![OpenWaits::OUTCOME],
             diverged: false,
             after: None,
@@ -143,6 +155,53 @@ impl Routing {
         }
         for Question { step, outcome } in open {
             let answer = json!({ "outcome": action.as_str(), "attempt": outcome.attempt });
+            let request = Request::Message(RunMessage::Signal(Box::new(Signal {
+                to: SignalTo::Step(step),
+                data: Json::from_value(&answer),
+                by: by.clone(),
+                key: None,
+                kind: SignalKind::Any,
+                sender: Sender::default(),
+            })));
+            self.send_to_run(id, &request).await?;
+        }
+        Ok(())
+    }
+
+    /// Settles the calls that had ended in doubt at the event `seen` as not done.
+    pub(super) async fn fail_ended_calls(
+        &self,
+        id: RunId,
+        seen: Seq,
+        by: By,
+    ) -> Result<(), RouteError> {
+        let request = Request::Waits(Box::new(RunWaits {
+            kinds: vec![OpenWaits::OUTCOME],
+            diverged: false,
+            all_doubts: true,
+            after: None,
+            limit: usize::MAX,
+        }));
+        let calls = self.send_to_run(id, &request).await?;
+        let mut calls: Vec<Question> =
+            serde_json::from_slice(&calls.text).map_err(RouteError::internal)?;
+        // Nobody has looked into a call with a later event.
+        let events = self.events_after(id, seen).await?;
+        calls.retain(|call| {
+            call.outcome.ended && !events.iter().any(|it| it.step == call.step.as_str())
+        });
+        if let Some(call) = calls
+            .iter()
+            .find(|it| it.outcome.found || it.outcome.late_result)
+        {
+            let step = &call.step;
+            let message = format!(
+                "{step} has a late result, or its look-up has found one; read that, and answer for this call alone: crane runs answer {id} {step}"
+            );
+            return Err(RouteError::new(ErrorKind::Conflict, message));
+        }
+        for Question { step, outcome } in calls {
+            let answer = json!({ "outcome": "fail", "attempt": outcome.attempt });
             let request = Request::Message(RunMessage::Signal(Box::new(Signal {
                 to: SignalTo::Step(step),
                 data: Json::from_value(&answer),

@@ -29,6 +29,8 @@ pub(in crate::api) fn routes() -> Routes {
         ("kind" = Option<Vec<models::WaitFilter>>, Query,
             description = "Only waits of this kind; if repeated, of any of them. An empty value means any kind but `outcome`"),
         ("outcomes" = Option<bool>, Query, description = "Also the questions about the outcomes of calls in doubt"),
+        ("all_doubts" = Option<bool>, Query,
+            description = "Every call in doubt as a wait of the kind `outcome`: also those of ended runs, those without `reconcile`, and undos. A page may then be short although another follows"),
         ("label" = Option<Vec<models::LabelFilter>>, Query,
             description = "Only waits of runs with this label, written NAME=VALUE; if repeated, with all of them"),
         ("limit" = Option<u8>, Query, minimum = 1, maximum = 100,
@@ -46,12 +48,16 @@ async fn get_waits(
     decider: Decider,
     RawQuery(query): RawQuery,
 ) -> Result<Response, ApiError> {
-    let query = read(query.as_deref().unwrap_or_default())?;
+    let (query, all_doubts) = read(query.as_deref().unwrap_or_default())?;
     if decider.only_approves() {
         return Box::pin(approvals::inbox::list(&api, &decider, query)).await;
     }
     let label = decider.scope.as_ref().map(Scope::label);
-    let mut page = api.node.router().waits_within(query, label).await?;
+    let mut page = (api
+        .node
+        .router()
+        .waits_with_doubts(query, label, all_doubts))
+    .await?;
     approvals::name_arguments(&api, &mut page.waits).await?;
     approvals::name_excluded(&api, &decider, &mut page.waits).await?;
     let mut response = answer::json(StatusCode::OK, &page.waits)?;
@@ -62,14 +68,16 @@ async fn get_waits(
     Ok(response)
 }
 
-fn read(query: &str) -> Result<WaitQuery, ApiError> {
-    let (mut limit, mut before, mut outcomes) = (None, None, None);
+/// The query, and whether it asks for all calls in doubt.
+fn read(query: &str) -> Result<(WaitQuery, bool), ApiError> {
+    let (mut limit, mut before, mut outcomes, mut all_doubts) = (None, None, None, None);
     let mut wanted = WaitQuery::default();
     for (name, value) in query::pairs(query)? {
         match name.as_str() {
             "limit" => query::once(&mut limit, "limit", value)?,
             "before" => query::once(&mut before, "before", value)?,
             "outcomes" => query::once(&mut outcomes, "outcomes", value)?,
+            "all_doubts" => query::once(&mut all_doubts, "all_doubts", value)?,
             "label" => query::label(&mut wanted.labels, &value)?,
             "kind" => {
                 for kind in value.split(',').filter(|kind| !kind.is_empty()) {
@@ -79,11 +87,11 @@ fn read(query: &str) -> Result<WaitQuery, ApiError> {
             _ => {}
         }
     }
-    match outcomes.as_deref() {
-        None | Some("false") => {}
-        Some("true") if wanted.kinds.is_empty() => wanted.kinds = OpenWaits::KINDS.to_vec(),
-        Some("true") => wanted.kinds.push(OpenWaits::OUTCOME),
-        Some(_) => return Err(ApiError::parameter("outcomes", "must be true or false")),
+    let all_doubts = is_set("all_doubts", all_doubts.as_deref())?;
+    match is_set("outcomes", outcomes.as_deref())? || all_doubts {
+        false => {}
+        true if wanted.kinds.is_empty() => wanted.kinds = OpenWaits::KINDS.to_vec(),
+        true => wanted.kinds.push(OpenWaits::OUTCOME),
     }
     wanted.limit = query::limit(limit)?;
     let position = before.map(|text| {
@@ -91,7 +99,15 @@ fn read(query: &str) -> Result<WaitQuery, ApiError> {
         WaitPosition::parse(&text).ok_or_else(|| ApiError::parameter("before", detail))
     });
     wanted.before = position.transpose()?;
-    Ok(wanted)
+    Ok((wanted, all_doubts))
+}
+
+fn is_set(name: &'static str, value: Option<&str>) -> Result<bool, ApiError> {
+    match value {
+        None | Some("false") => Ok(false),
+        Some("true") => Ok(true),
+        Some(_) => Err(ApiError::parameter(name, "must be true or false")),
+    }
 }
 
 fn known_kind(text: &str) -> Result<WaitKind, ApiError> {

@@ -258,9 +258,13 @@ class Client(Administration):
         """Resumes a paused run."""
         return Run.model_validate(await self._json("POST", _path(run, "resume")))
 
-    async def undo(self, run: RunRef, *, refuse_unknown_outcomes: bool = False) -> Run:
-        """Runs the undos of an ended run that have failed or were kept back. The option is that of `retry`."""
-        body = encode({"refuse_unknown_outcomes": True}) if refuse_unknown_outcomes else b""
+    async def undo(self, run: RunRef, *, refuse_unknown_outcomes: bool = False, anyway: bool = False) -> Run:
+        """Runs the undos of an ended run that have failed or were kept back. The first option is that of `retry`.
+
+        A call in doubt is looked up once more. If that finds nothing, its undo fails uncalled, unless `anyway` is set.
+        """
+        options = present(refuse_unknown_outcomes=refuse_unknown_outcomes or None, anyway=anyway or None)
+        body = encode(options) if options else b""
         return Run.model_validate(await self._json("POST", _path(run, "undo"), body))
 
     async def retry(
@@ -430,10 +434,12 @@ class Client(Administration):
         labels: Mapping[str, str] | None = None,
         limit: int = 100,
         outcomes: bool = False,
+        all_doubts: bool = False,
     ) -> builtins.list[OpenWait]:
         """Returns up to `limit` steps that wait for an approval, an answer or a signal, and held workflows.
 
-        The calls that a person has to `settle` are listed only by their `kind`, or with `outcomes`.
+        The calls that a person has to `settle` are listed only by their `kind`, or with `outcomes`. `all_doubts` lists
+        every call in doubt: also those of ended runs, those without `reconcile`, and undos.
         """
         waits: builtins.list[OpenWait] = []
         before = None
@@ -442,6 +448,7 @@ class Client(Administration):
                 labels,
                 kind=kind,
                 outcomes="true" if outcomes else None,
+                all_doubts="true" if all_doubts else None,
                 limit=min(limit - len(waits), 100),
                 before=before,
             )

@@ -14,7 +14,7 @@ use crate::run::machine::waiting::WaitingFor;
 use crate::run::replays::Reveal;
 use crate::run::state::facts::RunFacts;
 use crate::run::state::workflows::Changes;
-use crate::run::{Phase, Run, StepState, StepStatus, WaitReason};
+use crate::run::{Phase, Run, StepState, StepStatus, WaitReason, doubts};
 use crate::time::Timestamp;
 
 impl Run {
@@ -394,6 +394,9 @@ impl Run {
             self.take_signal(step);
         } else if status == Some(StepStatus::Cancelled) {
             self.release_signal(step);
+        }
+        if status == Some(StepStatus::Failed) {
+            doubts::track_failure(self, step);
         }
         self.track_undo(step);
         // An agent that has ended needs neither its loaded conversation nor the budget set aside for its last answer.

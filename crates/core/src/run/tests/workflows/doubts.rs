@@ -2,6 +2,7 @@
 
 mod assumptions;
 mod children;
+mod ended;
 mod inside;
 mod lasting;
 mod repeats;

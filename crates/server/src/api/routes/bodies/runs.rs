@@ -17,6 +17,9 @@ pub(super) struct Run {
     #[serde(flatten)]
     #[schema(inline)]
     late: LateResults,
+    /// What has become of calls after they had ended in doubt, if any were settled.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    late_settlements: Vec<crane_api_types::LateSettlement>,
     #[serde(flatten)]
     #[schema(inline)]
     doubts: Doubts,
@@ -138,7 +141,7 @@ struct Doubts {
     /// The calls with `reconcile` whose outcome is being looked up, or is asked of a person.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     calls_in_doubt: Vec<String>,
-    /// Whether the run has ended during a doubt, so that its undos wait for `POST /runs/{id}/undo`.
+    /// Whether the run has ended during a doubt, so that its undos wait until the call is settled, or for `POST /runs/{id}/undo`.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     undos_kept_back: bool,
 }

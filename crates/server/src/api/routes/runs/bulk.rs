@@ -152,10 +152,13 @@ fn read_order(
         (BulkAction::Retry, _) if is_guarded => Some(EffectAction::GuardedRetry),
         _ if is_guarded => return Err(invalid(guard::GUARD, "is only for retry; leave it out")),
         (_, true) if is_fail => Some(EffectAction::FailCalls),
+        (_, false) if is_fail && search.unknown_outcomes == Some(true) => {
+            Some(EffectAction::FailEndedCalls)
+        }
         (_, false) if is_fail => {
             return Err(invalid(
                 "filter.waiting_for",
-                "must be outcome, since fail answers only these questions",
+                "must be outcome, since fail answers only these questions; for calls that have ended, set unknown_outcomes instead",
             ));
         }
         (BulkAction::Repeat, true) => Some(EffectAction::RepeatCalls),

@@ -16,6 +16,7 @@ use axum::response::Response;
 use crane_api_types::{ErrorType, Run, UndoOptions};
 use crane_core::run::RetryOptions;
 use crane_core::{Address, RunCommand, RunId};
+use crane_router::UndoRequest;
 use serde_json::{Value, json};
 use utoipa::openapi::Paths;
 
@@ -183,14 +184,15 @@ async fn post_resume(
 
 /// Repeats the undos of a failed or cancelled run that have failed, or starts those that it has kept back.
 ///
-/// Of a completed run, it repeats the clean-ups that have failed.
+/// A call in doubt is first looked up once more. If that fails or finds nothing, its undo is not made and counts as
+/// failed, unless the request has `anyway`. Of a completed run, it repeats the clean-ups that have failed.
 #[utoipa::path(
     post, path = "/runs/{id}/undo", tag = "runs", operation_id = "undo_run",
     params(("id" = String, Path, format = "uuid", description = "The run")),
     request_body(content = Option<UndoOptions>, content_type = "application/json"),
     responses(
         (status = ACCEPTED, body = Run, description = "The undos run, in a new round"),
-        (status = CONFLICT, body = crane_api_types::ApiError, description = "The run has not ended, has nothing left to undo, or would repeat the undos in details.possible_effects"),
+        (status = CONFLICT, body = crane_api_types::ApiError, description = "The run has not ended, has nothing left to undo, would repeat the undos in details.possible_effects, or would withhold those of details.calls_in_doubt"),
     ),
 )]
 async fn post_undo(
@@ -200,18 +202,23 @@ async fn post_undo(
     request: Request,
 ) -> Result<Response, ApiError> {
     let options: UndoOptions = body::read_options(request, api.limits.request_bytes).await?;
-    // A bound caller skips this check. The router applies a stricter one, whose error gives advice that such a caller
-    // can follow.
-    if options.refuse_unknown_outcomes && sender.scope.is_none() {
-        let checked = Box::pin(api.node.router().guard_undos(id)).await;
-        checked.map_err(|error| about(id, error.into()))?;
+    // For a bound caller the router applies a stricter check, which refuses every run with a call in doubt.
+    if sender.scope.is_some() {
+        return apply(&api, id, RunCommand::Undo, sender).await;
     }
-    apply(&api, id, RunCommand::Undo, sender).await
+    let request = UndoRequest {
+        is_guarded: options.refuse_unknown_outcomes,
+        anyway: options.anyway,
+    };
+    let undone = Box::pin(api.node.router().undo(id, request, sender.caller.name)).await;
+    let run = undone.map_err(|error| about(id, error.into()))?;
+    Ok(answer::respond(StatusCode::ACCEPTED, run))
 }
 
 /// Starts the next attempt of a step now, in place of waiting for its time.
 ///
-/// The attempt counts like any other, and the breaker and the limits of its tool apply to it.
+/// The attempt counts like any other, and the breaker and the limits of its tool apply to it. A call in doubt is
+/// looked up instead. If that call has ended, the response comes after the look-up.
 #[utoipa::path(
     post, path = "/runs/{id}/steps/{address}/try-now", tag = "runs", operation_id = "try_step_now",
     params(
