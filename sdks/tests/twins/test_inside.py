@@ -16,7 +16,7 @@ LIMIT = "3s"
 def call(how: str, program: int, **options: Any) -> Any:
     """Code that waits for the result of a program in an inner workflow, a child run or a started run."""
     if how == "started":
-        return app.flow.options(**options).start(program=program).result()
+        return (app.flow.options(**options) if options else app.flow).start(program=program).result()
     return app.flow.options(child=how == "child", **options)(program=program)
 
 
