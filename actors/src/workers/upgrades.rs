@@ -33,6 +33,7 @@ fn needs_drops(entry: &WorkflowEntry) -> bool {
     let mut calls = entry.calls.iter();
     entry.rules > 0
         || !entry.drop.is_empty()
+        || !entry.aborted.is_empty()
         || !entry.if_cancelled.is_empty()
         || !entry.result_types.is_empty()
         || !entry.checked.is_empty()
@@ -44,6 +45,7 @@ fn needs_drops(entry: &WorkflowEntry) -> bool {
 fn do_without_drops(entry: &mut WorkflowEntry) {
     entry.rules = 0;
     entry.cancel.append(&mut entry.drop);
+    entry.aborted.clear();
     entry.unread.clear();
     entry.if_cancelled.clear();
     entry.result_types.clear();
@@ -66,7 +68,7 @@ mod tests {
     #[test]
     fn an_entry_loses_what_an_earlier_node_would_not_follow() {
         let sent = json!({
-            "rules": 3, "drop": ["a"], "cancel": ["b"], "blocked": true,
+            "rules": 3, "drop": ["a"], "aborted": ["b"], "cancel": ["b"], "blocked": true,
             "if_cancelled": [{ "kind": "skipped_clean_up", "message": "m" }],
             "result_types": [{ "target": "s", "schema": {} }], "checked": [{ "id": "c", "seq": 7 }],
             "calls": [

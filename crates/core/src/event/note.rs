@@ -73,6 +73,8 @@ pub(crate) enum Note {
     ReferenceRead(Arc<str>),
     /// The code of this local call has asked for its `reference`, and was stopped without getting it.
     ReferenceWithheld(Arc<str>),
+    /// The caller of this call has stopped waiting for it, and lets it go on.
+    Aborted(Arc<str>),
     /// This call was first made as one that may be repeated, and the code that begins it makes it at most once.
     MadeAtMostOnce(Arc<str>),
     /// The function has left the memory of its worker, and a cancel before its next attempt would skip clean-up calls.

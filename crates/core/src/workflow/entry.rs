@@ -92,6 +92,9 @@ pub struct WorkflowEntry {
     /// The ids of the calls that their callers have cancelled. Whatever runs under them is stopped.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub drop: Vec<Arc<str>>,
+    /// The ids of the calls that go on although their callers have stopped waiting, as with TypeScript's option `signal`.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub aborted: Vec<Arc<str>>,
     /// The ids of waits, and of calls that have not started, which the function has given up.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub cancel: Vec<Arc<str>>,

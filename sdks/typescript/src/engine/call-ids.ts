@@ -15,8 +15,6 @@ export interface Equals {
   origin?: Origin
   /** The ids that were left for other functions of the same name. */
   skipped?: string[]
-  /** Drops the latest one whose option `signal` was aborted, so that the next can join it. */
-  dropAborted?: () => void
 }
 
 /** The ids that one scope has given out. */

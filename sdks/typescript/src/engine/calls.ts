@@ -9,7 +9,7 @@ import type { Attempt } from './attempt.js'
 import type { Equals } from './call-ids.js'
 import { Call, type Request } from './call.js'
 import { sizeOf } from './cost.js'
-import { checkSignal, isUnderDrop, mayBeJoined, needsUpgrade, onAbort, type Withdrawal } from './drops.js'
+import { checkSignal, isUnderDrop, needsUpgrade, onAbort, type Withdrawal } from './drops.js'
 import { EndedCalls } from './ended-calls.js'
 import { checkNamesake, freeId, noteOrigin } from './origins.js'
 import type { Result } from './outbox.js'
@@ -99,8 +99,6 @@ export class Calls {
     if (parameters) this.attempt.remember(`parameters:${id}`, parameters)
     if (request.mustBeAwaited) scope.waits.push(call)
     else if (request.kind !== 'wait' && scope.waits.length) this.#passed = this.#passed.concat(scope.waits.splice(0))
-    equals.dropAborted?.()
-    equals.dropAborted = undefined
     equals.open++
     scope.open.add(call)
     if (isElsewhere(call)) this.#elsewhere++
@@ -116,8 +114,9 @@ export class Calls {
     if (this.attempt.isClosed) return
     if (!call.scope.open.has(call)) return this.#returnUnchecked(call, how, reason)
     this.attempt.bodies.leave(call)
-    if (how === 'cancel' && this.attempt.hasDrops && call.isSent && mayBeJoined(call.request)) {
-      call.equals.dropAborted = () => this.#sendDrop(call)
+    // A call that has begun goes on, and an equal call may join it.
+    if (how === 'cancel' && this.attempt.hasDrops && (call.isSent || !call.isNew)) {
+      this.attempt.outbox.push({ list: 'aborted', json: `"${call.id}"` })
     }
     // Only a transaction's own attempt can find out whether it has committed, so the node must not end it.
     this.#withdraw(call, this.attempt.hasDrops && !call.request.body?.isTransaction ? how : 'cancel')

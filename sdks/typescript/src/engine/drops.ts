@@ -44,15 +44,6 @@ export function onAbort({ kind, isInterruptible }: Request): Withdrawal {
   return kind === 'wait' || isInterruptible ? 'drop' : 'cancel'
 }
 
-/**
- * Whether an equal call may join this one after its `signal` was aborted. The node joins only dropped calls, so it is
- * dropped when that call is made. A workflow, a plan or an agent has to go on, and only the node knows a tool's delivery.
- */
-export function mayBeJoined({ kind, target, body }: Request): boolean {
-  if (kind === 'tool') return target !== 'agent' && target !== 'llm'
-  return body?.isIdempotent === false && !body.isTransaction
-}
-
 /** Throws the reason of a call's option `signal` if that is aborted already, and an error if it is no `AbortSignal`. */
 export function checkSignal({ kind, target, signal }: Request): void {
   if (signal && typeof signal.throwIfAborted !== 'function') {

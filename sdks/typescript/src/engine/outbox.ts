@@ -13,6 +13,7 @@ const LISTS = [
   'results',
   'values',
   'drop',
+  'aborted',
   'cancel',
   'calls',
   'unrecorded',
@@ -39,7 +40,7 @@ export interface Result {
 export type Piece =
   | Result
   | {
-      list: 'values' | 'drop' | 'cancel' | 'proxy' | 'unrecorded' | 'warnings' | 'result_types' | 'checked'
+      list: Exclude<(typeof LISTS)[number], 'results' | 'calls'> | 'proxy'
       json: string
     }
   | { list: 'calls'; json: string; call: Call }

@@ -205,7 +205,7 @@ fn settle_as_answered(
         return Err(Rejected::UnfitAnswer(run.still_running_message(step)));
     }
     // No function checks the result of a dropped call, although an equal call may join it.
-    let unchecked = (answer.output.as_ref()).filter(|_| is_from_person && run.is_dropped(step));
+    let unchecked = (answer.output.as_ref()).filter(|_| is_from_person && run.is_left_unread(step));
     if let Some(problem) = unchecked.and_then(|output| run.misfit_of_result(step, output)) {
         return Err(Rejected::UnfitAnswer(format!(
             "step {}: {problem}",

@@ -66,7 +66,7 @@ impl Run {
     /// Warns if an at-most-once call completes after the workflow's function has stopped waiting for it or has
     /// returned. The effect has then happened without the workflow knowing.
     pub(in crate::run) fn notice_abandoned(&self, step: StepIndex) {
-        if self.call_state(step).is_none() {
+        if self.call_state(step).is_none() || self.joined_call(step).is_some() {
             return;
         }
         // `code` is the step that runs the workflow's function.

@@ -19,6 +19,8 @@ pub(in crate::run) struct Cancelling {
     pub(in crate::run) is_interruptible: bool,
     /// Whether its caller has cancelled it after it had begun. A retry of the run that reopens the call clears this.
     pub(in crate::run) is_dropped: bool,
+    /// Whether its caller has stopped waiting for it without stopping it. A retry clears this too.
+    pub(in crate::run) is_aborted: bool,
     /// Whether the attempt that dropped it has failed, so that the caller's next attempt may continue it.
     pub(in crate::run) may_continue: bool,
 }
@@ -72,6 +74,12 @@ impl Run {
     #[doc(hidden)]
     pub fn is_dropped(&self, step: StepIndex) -> bool {
         self.cancelling(step).is_dropped
+    }
+
+    /// Whether the function has said that it will not read the outcome of this call.
+    pub(in crate::run) fn is_left_unread(&self, step: StepIndex) -> bool {
+        let cancelling = self.cancelling(step);
+        cancelling.is_dropped || cancelling.is_aborted
     }
 
     /// Whether the signal that ended this wait has gone back, because the function did not read it.

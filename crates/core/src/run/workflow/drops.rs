@@ -4,6 +4,9 @@
 //!   call that has not begun ends, and any other call goes on.
 //! * A *drop* says that the caller wants the call stopped, as with `task.cancel()` or `ctx.race`.
 //!
+//! A cancel may come with `aborted`, which says that the caller has given the call up on purpose. That stops nothing, and
+//! only lets an equal call join it.
+//!
 //! A drop stops the call's part, just as a failure around it does (`graph/grow.rs`), and the machine does the rest:
 //!
 //! ```text
@@ -43,6 +46,14 @@ impl Deciding<'_, '_> {
         if self.record()?.has_dropped && !self.is_stopped() {
             self.end_stranded(entry)?;
         }
+        for id in &entry.aborted {
+            if let Some((step, _)) = self.record()?.find(id)
+                && self.run.has_unread_effect(step)
+            {
+                self.note(&Note::Aborted(id.clone()))?;
+                self.give_up_joined(step)?;
+            }
+        }
         for id in &entry.cancel {
             if let Some((step, _)) = self.record()?.find(id) {
                 self.cancel_call(step, false)?;
@@ -75,7 +86,7 @@ impl Deciding<'_, '_> {
 
     /// Stops a call that has begun, and the calls `inside` it.
     fn drop_call(&mut self, step: StepIndex, inside: Vec<StepIndex>) -> Result<(), CutShort> {
-        if self.run.has_unread_effect(step) {
+        if !self.run.is_in_progress(step) && self.run.has_unread_effect(step) {
             return self.apply(self.run.added(step, AddedEvent::CallDropped {}));
         } else if !self.run.may_be_dropped(step) {
             return Ok(());
@@ -212,15 +223,15 @@ impl Run {
             && !self.part_of(step).is_stopped
     }
 
-    /// Whether a call that its function drops has ended already, with an outcome that matters to an equal call.
+    /// Whether a call that its function gives up has an outcome that matters to an equal call, and the record does not
+    /// know yet that it stays unread.
     fn has_unread_effect(&self, step: StepIndex) -> bool {
-        let is_first_drop = |call: &CallState| {
-            call.stage == Stage::Ended
-                && !call.cancelling.is_dropped
-                && (call.cancelling.is_droppable() || call.is_kept)
+        let follows_rules = |call: &CallState| {
+            call.stage != Stage::Dormant && (call.cancelling.is_droppable() || call.is_kept)
         };
         let stands = || (self.effect_state(self.joined_call(step).unwrap_or(step))).stands();
-        self.call_state(step).is_some_and(is_first_drop)
+        self.call_state(step).is_some_and(follows_rules)
+            && !self.is_left_unread(step)
             && self.mode().has_effects()
             && (self.minds_equal_calls(step) && stands() || self.has_returned_after_effect(step))
     }

@@ -105,7 +105,7 @@ impl Deciding<'_, '_> {
         // A function sends the calls that it has made when it blocks, so those of earlier entries are older than that.
         let is_of_this_entry =
             (run.call_state(earlier)).is_some_and(|it| it.added > self.reply.events.0);
-        match run.is_dropped(earlier) {
+        match run.is_left_unread(earlier) {
             true if concern == Concern::Unclaimed && !is_old => Awaiting::Dropped,
             true => Awaiting::Forgotten,
             false if is_of_this_entry => Awaiting::Both,

@@ -61,6 +61,27 @@ fn an_equal_call_joins_a_dropped_one_and_any_other_is_made() {
 }
 
 #[test]
+fn an_aborted_call_is_joined_and_keeps_its_further_attempts() {
+    for (member, is_joined) in [("aborted", true), ("cancel", false)] {
+        let mut flow = Flow::dropping();
+        flow.starts(pay("a"));
+        flow.say(json!({ member: ["a"] }));
+        assert_eq!(flow.starts(pay("b")), !is_joined);
+    }
+    let mut flow = Flow::dropping();
+    flow.starts(pay("a"));
+    flow.say(json!({"aborted": ["a"], "calls": [pay("b")]}));
+    flow.say(json!({"aborted": ["b"], "cancel": ["b"], "calls": [pay("c")]}));
+    flow.say(json!({"results": [raised("a", "transient")]}));
+    flow.turn([settle(json!({"outcome": "repeat"}))]);
+    assert!(flow.starts(pay("a")));
+    flow.say(json!({"results": [{"id": "a", "attempt": 2, "output": 5}]}));
+    assert_eq!(flow.item("c")["output"], 5);
+    assert_eq!(flow.warned("kind"), ["joined_call"]);
+    flow.say(json!({"end": {}}));
+}
+
+#[test]
 fn a_join_outlives_the_worker_and_the_node() {
     let mut flow = dropped(pay("a"));
     flow.starts(pay("b"));

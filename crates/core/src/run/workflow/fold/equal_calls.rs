@@ -98,13 +98,14 @@ impl Run {
 
     fn concern(&self, step: StepIndex) -> Option<Concern> {
         let state = Some(self.effect_state(step)).filter(|state| state.stands())?;
-        let is_dropped = self.is_dropped(step);
+        let is_unread = self.is_left_unread(step);
         // A fork knows neither when a copied call was made, nor whether another caller has read its outcome.
-        let is_claimed = || self.is_kept(step) || self.joiners(step).any(|it| !self.is_dropped(it));
+        let is_claimed =
+            || self.is_kept(step) || self.joiners(step).any(|it| !self.is_left_unread(it));
         match state {
-            _ if is_dropped && !is_claimed() => Some(Concern::Unclaimed),
+            _ if is_unread && !is_claimed() => Some(Concern::Unclaimed),
             EffectState::InDoubt(Doubted::Open) => Some(Concern::Unsettled),
-            _ if is_dropped || state.is_in_doubt() => Some(Concern::Uncertain),
+            _ if is_unread || state.is_in_doubt() => Some(Concern::Uncertain),
             EffectState::Running => Some(Concern::Running),
             _ => None,
         }

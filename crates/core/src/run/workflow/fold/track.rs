@@ -262,6 +262,7 @@ impl Run {
         let before = std::mem::replace(&mut call.stage, stage);
         record.open = record.open + u32::from(stage.is_open()) - u32::from(before.is_open());
         call.cancelling.is_dropped &= stage != Stage::Dormant;
+        call.cancelling.is_aborted &= stage != Stage::Dormant;
         // Replays get the results in the order of `ended`. A call that is reopened loses what belonged to its old
         // result.
         if stage == Stage::Ended {

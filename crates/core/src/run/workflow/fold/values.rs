@@ -133,6 +133,11 @@ impl Run {
                 record.find_mut(&call)?.reference = ReferenceUse::Read;
                 self.track_equal_calls(workflow, step);
             }
+            Note::Aborted(call) => {
+                let (step, _) = record.find(&call)?;
+                record.find_mut(&call)?.cancelling.is_aborted = true;
+                self.track_equal_calls(workflow, step);
+            }
             Note::ReferenceWithheld(call) => {
                 record.find_mut(&call)?.reference = ReferenceUse::Withheld;
             }

@@ -83,6 +83,9 @@ pub(super) struct DescribedEntry {
     /// Calls that their callers have cancelled, so that whatever runs under them stops. Decided before `cancel`.
     #[schema(required = false)]
     drop: Vec<String>,
+    /// Calls that go on although their callers have stopped waiting, so that an equal call may join them.
+    #[schema(required = false)]
+    aborted: Vec<String>,
     /// The function has got every end up to `after`, and can do nothing until another call ends. Only then does it get its
     /// next signal.
     #[schema(required = false)]
