@@ -10,7 +10,7 @@ use tokio::time::Instant;
 use super::{Refused, RunState};
 use crate::support::error::ReadError;
 use crate::triggers::services::Services;
-use crate::workers::late;
+use crate::workers::doubt_records::Informed;
 
 impl RunState {
     /// Whether the run must not take a turn before [`Self::read_earlier_turns`].
@@ -75,20 +75,12 @@ async fn has_doubts(services: &Services, top: RunId) -> Result<bool, Error> {
 /// An ended run with what has been learned of its calls since. A damaged one counts as removed, so that its thread can
 /// continue.
 async fn read(services: &Services, id: RunId) -> Result<Option<Run>, Error> {
-    let mut run = match services.load(id).await.map_err(ReadError::from) {
-        Ok(Some(run)) => run,
-        Ok(None) => return Ok(None),
-        Err(ReadError::Store(error)) if !matches!(error, Error::Corrupt { .. }) => {
-            return Err(error);
-        }
+    match Informed::load(services, id).await {
+        Ok(informed) => Ok(informed.map(|informed| informed.run)),
+        Err(ReadError::Store(error)) if !matches!(error, Error::Corrupt { .. }) => Err(error),
         Err(error) => {
             tracing::error!(run_id = %id, %error, "an earlier turn of a thread cannot be read");
-            return Ok(None);
+            Ok(None)
         }
-    };
-    if run.may_have_late_results() {
-        let results = late::read(services, &run).await?;
-        run.show_late_results(results);
     }
-    Ok(Some(run))
 }

@@ -30,7 +30,7 @@ def send(bank):
     return bank.node.api("POST", "/runs", request)["run_id"]
 
 
-def test_no_turn_pays_while_the_payment_of_a_stopped_one_is_in_doubt(node):
+def test_no_turn_pays_until_the_payment_of_a_stopped_one_is_settled(node):
     bank = Bank(node, reconcile="ask")
     first, task = send(bank), bank.end(error=BROKEN)
     eventually(bank.waits)
@@ -38,3 +38,7 @@ def test_no_turn_pays_while_the_payment_of_a_stopped_one_is_in_doubt(node):
     for _ in range(2):
         assert node.until(send(bank), "completed")["result"] == "in doubt"
     assert (task["run_id"], bank.poll(bank.name)) == (first, [])
+    node.crane("runs", "answer", first, task["step"], "--fail")
+    last = send(bank)
+    bank.end(output="paid")
+    assert node.until(last, "completed")["result"] == "paid"
