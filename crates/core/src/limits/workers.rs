@@ -172,9 +172,6 @@ pub const CHECKED_RESULT_BYTES: usize = 64 << 10;
 /// The largest JSON Schema of a call's result that a run keeps, in bytes.
 #[doc(hidden)]
 pub const RESULT_SCHEMA_BYTES: usize = 16 << 10;
-/// For how long after its completion a dropped call can be joined by an equal one.
-#[doc(hidden)]
-pub const JOIN_WINDOW: Duration = Duration::from_secs(3_600);
 /// How long a look-up waits for a busy worker, and how long it may take.
 pub const LOOK_UP_TIMEOUT: Duration = Duration::from_secs(30);
 /// How long a person's request waits for the look-up of a call that has ended. Clients give up after 30 seconds or more.

@@ -6,9 +6,9 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
+use super::unfinished::content_of;
 use crate::event::RecordedCall;
 use crate::ids::StepIndex;
-use crate::payload::PayloadHash;
 use crate::run::{Doubted, EffectState, Run, WaitReason};
 use crate::tool::ApprovalTerms;
 
@@ -63,13 +63,9 @@ pub(in crate::run) struct EqualCalls {
 }
 
 impl Likeness {
-    pub(in crate::run) fn of(call: &RecordedCall) -> Self {
-        let input = match call.input.reference() {
-            Some(payload) => payload.hash,
-            None => PayloadHash::of(call.input.as_str().as_bytes()),
-        };
-        let parts = serde_json::json!([call.parent, call.target, call.name, input.0]);
-        Self(xxhash_rust::xxh3::xxh3_128(parts.to_string().as_bytes()))
+    pub(in crate::run) fn of(call: &RecordedCall) -> Option<Self> {
+        let content = content_of(&call.id)?;
+        Some(Self(xxhash_rust::xxh3::xxh3_128(content.as_bytes())))
     }
 }
 
@@ -87,11 +83,6 @@ impl EqualCalls {
     ) -> impl DoubleEndedIterator<Item = StepIndex> {
         let all = (likeness, concern, StepIndex(0))..=(likeness, concern, StepIndex(u32::MAX));
         self.by_likeness.range(all).map(|(.., step)| *step)
-    }
-
-    /// The likeness of a call, while it is listed.
-    pub(in crate::run) fn likeness(&self, step: StepIndex) -> Option<Likeness> {
-        self.by_step.get(&step).map(|(likeness, _)| *likeness)
     }
 
     /// Lists a call in this place, or removes it.

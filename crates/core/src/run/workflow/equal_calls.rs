@@ -20,7 +20,7 @@ use super::request::Request;
 use crate::event::{AddedEvent, Event, Fact};
 use crate::ids::StepIndex;
 use crate::json::Json;
-use crate::limits::JOIN_WINDOW;
+use crate::limits::RECENT_EFFECT;
 use crate::run::machine::context::Context;
 use crate::run::state::equal_calls::{Concern, Follows, Likeness};
 use crate::run::{Awaiting, EffectState, Occasion, Ruling, Run, StepStatus, may_begin};
@@ -76,7 +76,7 @@ impl Deciding<'_, '_> {
         if calls.is_empty() || !run.mode().has_effects() || run.effect_state(step).stands() {
             return None;
         }
-        let likeness = Likeness::of(run.recorded_call(step)?);
+        let likeness = Likeness::of(run.recorded_call(step)?)?;
         let rulings = |concern| {
             calls.find(likeness, concern).map(move |earlier| {
                 let occasion = Occasion::EqualCall(self.awaiting(earlier, concern));
@@ -101,7 +101,7 @@ impl Deciding<'_, '_> {
             .step(earlier)
             .filter(|it| it.status == StepStatus::Completed);
         let is_old = (completed.and_then(|it| it.completed_at))
-            .is_some_and(|at| self.cx.now.since(at) > JOIN_WINDOW);
+            .is_some_and(|at| self.cx.now.since(at) > RECENT_EFFECT);
         // A function sends the calls that it has made when it blocks, so those of earlier entries are older than that.
         let is_of_this_entry =
             (run.call_state(earlier)).is_some_and(|it| it.added > self.reply.events.0);

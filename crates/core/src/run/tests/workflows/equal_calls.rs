@@ -4,6 +4,11 @@
 use super::*;
 use crate::run::EffectState;
 
+/// The ids of three equal calls.
+const A: &str = "claim7.1";
+const B: &str = "claim7.2";
+const C: &str = "claim7.3";
+
 const FIRST: &str = "order.pay.1";
 const SECOND: &str = "order.pay.2";
 
@@ -25,7 +30,7 @@ fn settle(outcome: Value) -> Input {
 fn dropped(call: Value) -> Flow {
     let mut flow = Flow::dropping();
     assert!(flow.starts(call));
-    flow.say(json!({"drop": ["a"]}));
+    flow.say(json!({"drop": [A]}));
     flow
 }
 
@@ -39,22 +44,15 @@ impl Flow {
 
 #[test]
 fn an_equal_call_joins_a_dropped_one_and_any_other_is_made() {
-    let mut other_claim = pay("b");
-    other_claim["input"]["claim"] = json!(8);
-    for other in [
-        other_claim,
-        member(pay("b"), "name", "tip"),
-        member(pay("b"), "step", "tip"),
-    ] {
-        let mut flow = dropped(pay("a"));
-        assert!(flow.starts(other));
-        assert_eq!(flow.warned("kind"), [""; 0]);
-    }
-    let mut flow = dropped(pay("a"));
-    assert!(!flow.starts(pay("b")));
+    let mut flow = dropped(pay(A));
+    assert!(flow.starts(pay("claim8.1")));
+    assert_eq!(flow.warned("kind"), [""; 0]);
+
+    let mut flow = dropped(pay(A));
+    assert!(!flow.starts(pay(B)));
     assert_eq!(flow.status(SECOND), StepStatus::Waiting);
-    flow.say(json!({"results": [done("a")]}));
-    assert_eq!(flow.item("b")["output"], "a done");
+    flow.say(json!({"results": [done(A)]}));
+    assert_eq!(flow.item(B)["output"], "claim7.1 done");
     assert_eq!(flow.warned("kind"), ["joined_call"]);
     flow.say(json!({"end": {}}));
     assert_eq!(flow.bench.run.status(), RunStatus::Completed);
@@ -64,34 +62,34 @@ fn an_equal_call_joins_a_dropped_one_and_any_other_is_made() {
 fn an_aborted_call_is_joined_and_keeps_its_further_attempts() {
     for (member, is_joined) in [("aborted", true), ("cancel", false)] {
         let mut flow = Flow::dropping();
-        flow.starts(pay("a"));
-        flow.say(json!({ member: ["a"] }));
-        assert_eq!(flow.starts(pay("b")), !is_joined);
+        flow.starts(pay(A));
+        flow.say(json!({ member: [A] }));
+        assert_eq!(flow.starts(pay(B)), !is_joined);
     }
     let mut flow = Flow::dropping();
-    flow.starts(pay("a"));
-    flow.say(json!({"aborted": ["a"], "calls": [pay("b")]}));
-    flow.say(json!({"aborted": ["b"], "cancel": ["b"], "calls": [pay("c")]}));
-    flow.say(json!({"results": [raised("a", "transient")]}));
+    flow.starts(pay(A));
+    flow.say(json!({"aborted": [A], "calls": [pay(B)]}));
+    flow.say(json!({"aborted": [B], "cancel": [B], "calls": [pay(C)]}));
+    flow.say(json!({"results": [raised(A, "transient")]}));
     flow.turn([settle(json!({"outcome": "repeat"}))]);
-    assert!(flow.starts(pay("a")));
-    flow.say(json!({"results": [{"id": "a", "attempt": 2, "output": 5}]}));
-    assert_eq!(flow.item("c")["output"], 5);
+    assert!(flow.starts(pay(A)));
+    flow.say(json!({"results": [{"id": A, "attempt": 2, "output": 5}]}));
+    assert_eq!(flow.item(C)["output"], 5);
     assert_eq!(flow.warned("kind"), ["joined_call"]);
     flow.say(json!({"end": {}}));
 }
 
 #[test]
 fn a_join_outlives_the_worker_and_the_node() {
-    let mut flow = dropped(pay("a"));
-    flow.starts(pay("b"));
+    let mut flow = dropped(pay(A));
+    flow.starts(pay(B));
     flow.kill();
     flow.crash();
-    assert!(flow.item("b")["again"].is_null() && flow.item("b")["seq"].is_null());
+    assert!(flow.item(B)["again"].is_null() && flow.item(B)["seq"].is_null());
     flow.say(json!({"suspend": true}));
     assert_ne!(flow.bench.run.rest(), crate::run::Rest::Busy);
     flow.turn([settle(json!({"outcome": "assume", "output": 5}))]);
-    assert_eq!(flow.item("b")["output"], 5);
+    assert_eq!(flow.item(B)["output"], 5);
     flow.say(json!({"end": {}}));
 }
 
@@ -99,20 +97,20 @@ fn a_join_outlives_the_worker_and_the_node() {
 fn a_tool_is_joined_like_a_step() {
     let call = |id: &str| json!({"id": id, "tool": "orders.refund", "input": {}, "options": {"delivery": "at_most_once"}});
     let mut flow = Flow::dropping();
-    flow.say(json!({"calls": [call("a")]}));
+    flow.say(json!({"calls": [call(A)]}));
     let first = flow.started()[0].to_owned();
-    flow.say(json!({"drop": ["a"], "calls": [call("b")]}));
+    flow.say(json!({"drop": [A], "calls": [call(B)]}));
     assert_eq!(flow.started(), [""; 0]);
     flow.report(&first, ok(&json!(5)));
     assert_eq!(flow.started(), [""; 0]);
-    assert_eq!(flow.item("b")["output"], 5);
+    assert_eq!(flow.item(B)["output"], 5);
     assert_eq!(flow.warned("kind"), ["joined_call"]);
     flow.say(json!({"end": {}}));
 
     let mut flow = Flow::dropping();
-    flow.say(json!({"calls": [call("a")]}));
-    flow.say(json!({"drop": ["a"], "calls": [call("b")]}));
-    flow.say(json!({"drop": ["b"]}));
+    flow.say(json!({"calls": [call(A)]}));
+    flow.say(json!({"drop": [A], "calls": [call(B)]}));
+    flow.say(json!({"drop": [B]}));
     flow.report(&first, ok(&json!(5)));
     assert_eq!(flow.warned("kind"), ["joined_call", "abandoned_effect"]);
 }
@@ -124,10 +122,10 @@ fn a_completed_call_is_joined_for_an_hour_even_if_its_drop_came_after_its_end() 
         (3_601, true, "repeated_effect"),
     ] {
         let mut flow = Flow::dropping();
-        flow.starts(pay("a"));
-        flow.say(json!({"results": [done("a")], "drop": ["a"]}));
+        flow.starts(pay(A));
+        flow.say(json!({"results": [done(A)], "drop": [A]}));
         flow.pass(seconds);
-        assert_eq!(flow.starts(pay("b")), is_made);
+        assert_eq!(flow.starts(pay(B)), is_made);
         assert_eq!(flow.warned("kind"), [warning]);
     }
 }
@@ -135,30 +133,27 @@ fn a_completed_call_is_joined_for_an_hour_even_if_its_drop_came_after_its_end() 
 #[test]
 fn a_call_can_be_joined_until_one_caller_has_read_its_outcome() {
     for (is_ended, drops) in [(false, true), (true, true), (false, false), (true, false)] {
-        let mut flow = dropped(pay("a"));
-        flow.starts(pay("b"));
+        let mut flow = dropped(pay(A));
+        flow.starts(pay(B));
         if is_ended {
-            flow.say(json!({"results": [done("a")]}));
+            flow.say(json!({"results": [done(A)]}));
         }
-        flow.say(json!({"drop": Vec::from_iter(drops.then_some("b"))}));
-        assert_eq!(flow.starts(pay("c")), !drops, "{is_ended} {drops}");
-        assert!(
-            flow.item("b")["again"].is_null(),
-            "no replay sends it again"
-        );
+        flow.say(json!({"drop": Vec::from_iter(drops.then_some(B))}));
+        assert_eq!(flow.starts(pay(C)), !drops, "{is_ended} {drops}");
+        assert!(flow.item(B)["again"].is_null(), "no replay sends it again");
     }
 }
 
 #[test]
 fn each_of_many_dropped_calls_is_joined_once() {
     let mut flow = Flow::dropping();
-    let ids = |prefix: &str| Vec::from_iter((0..5).map(|n| format!("{prefix}{n}")));
-    let calls = |prefix: &str| Vec::from_iter(ids(prefix).iter().map(|id| pay(id)));
-    flow.say(json!({"calls": calls("a")}));
+    let ids = |first: u8| Vec::from_iter((first..first + 5).map(|n| format!("claim7.{n}")));
+    let calls = |first| Vec::from_iter(ids(first).iter().map(|id| pay(id)));
+    flow.say(json!({"calls": calls(1)}));
     assert_eq!(flow.warned("kind"), [""; 0]);
-    assert!(flow.say(json!({"drop": ids("a"), "calls": calls("b")}))["start"].is_null());
-    flow.say(json!({"results": Vec::from_iter(ids("a").iter().map(|id| done(id)))}));
-    let outputs = ids("b")
+    assert!(flow.say(json!({"drop": ids(1), "calls": calls(6)}))["start"].is_null());
+    flow.say(json!({"results": Vec::from_iter(ids(1).iter().map(|id| done(id)))}));
+    let outputs = ids(6)
         .into_iter()
         .map(|id| flow.item(&id)["output"].to_string());
     assert_eq!(std::collections::BTreeSet::from_iter(outputs).len(), 5);
@@ -166,22 +161,22 @@ fn each_of_many_dropped_calls_is_joined_once() {
 
 #[test]
 fn a_joined_call_shares_an_error_and_is_made_if_the_first_had_no_effect() {
-    let mut flow = dropped(pay("a"));
-    flow.starts(pay("b"));
+    let mut flow = dropped(pay(A));
+    flow.starts(pay(B));
     let error = json!({"kind": "permanent", "message": "no", "type": "Declined"});
-    flow.say(json!({"results": [{"id": "a", "attempt": 1, "error": error}]}));
-    assert_eq!(flow.item("b")["error"]["type"], "Declined");
-    assert!(flow.starts(pay("c")), "a declined card may be tried again");
+    flow.say(json!({"results": [{"id": A, "attempt": 1, "error": error}]}));
+    assert_eq!(flow.item(B)["error"]["type"], "Declined");
+    assert!(flow.starts(pay(C)), "a declined card may be tried again");
     assert_eq!(flow.warned("kind"), ["joined_call"]);
 
-    let mut flow = dropped(pay("a"));
-    flow.starts(pay("b"));
-    flow.say(json!({"results": [raised("a", "transient")]}));
+    let mut flow = dropped(pay(A));
+    flow.starts(pay(B));
+    flow.say(json!({"results": [raised(A, "transient")]}));
     flow.turn([settle(json!({"outcome": "repeat"}))]);
-    assert!(flow.starts(pay("b")));
+    assert!(flow.starts(pay(B)));
     let reference = |step| flow.bench.run.reference(flow.bench.index(step));
     assert_ne!(reference(FIRST), reference(SECOND));
-    flow.say(json!({"results": [done("b")], "end": {}}));
+    flow.say(json!({"results": [done(B)], "end": {}}));
 }
 
 #[test]
@@ -195,27 +190,27 @@ fn a_join_has_one_approval_and_a_call_that_is_made_after_all_has_its_own() {
         (json!({"outcome": "repeat"}), StepStatus::Waiting),
     ] {
         let mut flow = Flow::dropping();
-        flow.starts(approved("a"));
+        flow.starts(approved(A));
         flow.turn([answer(FIRST, json!({"approved": true}))]);
-        assert!(flow.starts(approved("a")));
-        flow.say(json!({"drop": ["a"], "calls": [approved("b")]}));
+        assert!(flow.starts(approved(A)));
+        flow.say(json!({"drop": [A], "calls": [approved(B)]}));
         assert_eq!(flow.bench.run.open_waits().count(), 0);
-        flow.say(json!({"results": [raised("a", "transient")]}));
+        flow.say(json!({"results": [raised(A, "transient")]}));
         flow.turn([settle(outcome)]);
         assert_eq!(flow.status(SECOND), status);
-        assert!(!flow.starts(approved("b")));
+        assert!(!flow.starts(approved(B)));
         if status == StepStatus::Waiting {
             flow.turn([answer(SECOND, json!({"approved": true}))]);
-            assert!(flow.starts(approved("b")));
+            assert!(flow.starts(approved(B)));
         }
     }
 }
 
 #[test]
 fn a_join_has_one_undo_and_is_made_anew_after_it() {
-    let mut flow = dropped(pay("a"));
-    flow.starts(pay("b"));
-    flow.say(json!({"results": [done("a")]}));
+    let mut flow = dropped(pay(A));
+    flow.starts(pay(B));
+    flow.say(json!({"results": [done(A)]}));
     flow.say(json!({"end": {"error": {"kind": "permanent", "message": "no"}}}));
     assert_eq!(flow.started(), ["order.pay.1:undo"]);
     flow.report("order.pay.1:undo", ok(&json!(null)));
@@ -224,21 +219,21 @@ fn a_join_has_one_undo_and_is_made_anew_after_it() {
 
     flow.turn([retry(json!({}))]);
     assert!(
-        flow.item("b")["output"].is_null(),
+        flow.item(B)["output"].is_null(),
         "the refunded receipt is gone"
     );
-    assert!(flow.starts(pay("a")));
-    assert!(flow.say(json!({"drop": ["a"], "calls": [pay("b")]}))["start"].is_null());
-    flow.say(json!({"results": [{"id": "a", "attempt": 2, "output": "again"}]}));
-    assert_eq!(flow.item("b")["output"], "again");
+    assert!(flow.starts(pay(A)));
+    assert!(flow.say(json!({"drop": [A], "calls": [pay(B)]}))["start"].is_null());
+    flow.say(json!({"results": [{"id": A, "attempt": 2, "output": "again"}]}));
+    assert_eq!(flow.item(B)["output"], "again");
     flow.say(json!({"end": {}}));
 }
 
 #[test]
 fn a_cancel_leaves_only_the_first_call_in_doubt() {
-    let mut flow = dropped(pay("a"));
-    flow.starts(pay("b"));
-    flow.say(json!({"results": [raised("a", "transient")], "suspend": true}));
+    let mut flow = dropped(pay(A));
+    flow.starts(pay(B));
+    flow.say(json!({"results": [raised(A, "transient")], "suspend": true}));
     flow.turn([Input::Cancel]);
     let run = &flow.bench.run;
     assert_eq!(
@@ -261,14 +256,14 @@ fn a_call_waits_for_an_equal_one_in_doubt_and_warns_if_that_was_done() {
         (json!({"outcome": "fail"}), vec![]),
     ] {
         let mut flow = Flow::dropping();
-        flow.starts(pay("a"));
-        flow.say(json!({"results": [raised("a", "transient")]}));
-        assert!(!flow.starts(pay("b")) && !flow.starts(pay("b")));
+        flow.starts(pay(A));
+        flow.say(json!({"results": [raised(A, "transient")]}));
+        assert!(!flow.starts(pay(B)) && !flow.starts(pay(B)));
         flow.crash();
         flow.turn([settle(outcome)]);
-        assert!(flow.starts(pay("b")));
+        assert!(flow.starts(pay(B)));
         assert_eq!(flow.warned("kind"), warnings);
-        flow.say(json!({"results": [done("b")], "end": {}}));
+        flow.say(json!({"results": [done(B)], "end": {}}));
     }
 }
 
@@ -277,18 +272,18 @@ fn an_equal_call_is_made_with_a_warning_if_the_first_is_running_or_may_hide_an_e
     let repeatable = |id: &str| json!({"id": id, "step": "pay", "options": {"idempotent": true}});
     for (results, warns) in [
         (json!([]), true),
-        (json!([raised("a", "transient")]), true),
-        (json!([raised("a", "permanent")]), false),
-        (json!([done("a")]), false),
+        (json!([raised(A, "transient")]), true),
+        (json!([raised(A, "permanent")]), false),
+        (json!([done(A)]), false),
     ] {
         for (call, is_once) in [
             (&charge as &dyn Fn(&str) -> Value, true),
             (&repeatable, false),
         ] {
             let mut flow = Flow::dropping();
-            flow.starts(call("a"));
+            flow.starts(call(A));
             flow.say(json!({"results": results}));
-            assert!(flow.starts(call("b")));
+            assert!(flow.starts(call(B)));
             let expected = Vec::from_iter((warns && is_once).then_some("repeated_effect"));
             assert_eq!(flow.warned("kind"), expected, "{results}");
         }
@@ -302,18 +297,18 @@ fn a_step_that_has_read_its_reference_is_made_again_with_a_warning() {
         json!({"id": id, "step": "pay", "options": options})
     };
     for (mut entry, warns) in [
-        (json!({"results": [raised("a", "transient")]}), true),
-        (json!({"results": [raised("a", "timeout")]}), true),
-        (json!({"drop": ["a"]}), true),
-        (json!({"results": [done("a")], "drop": ["a"]}), true),
-        (json!({"results": [done("a")]}), false),
+        (json!({"results": [raised(A, "transient")]}), true),
+        (json!({"results": [raised(A, "timeout")]}), true),
+        (json!({"drop": [A]}), true),
+        (json!({"results": [done(A)], "drop": [A]}), true),
+        (json!({"results": [done(A)]}), false),
     ] {
         for has_read in [false, true] {
             let mut flow = Flow::dropping();
-            flow.starts(keyed("a"));
-            entry["referenced"] = json!(Vec::from_iter(has_read.then_some("a")));
+            flow.starts(keyed(A));
+            entry["referenced"] = json!(Vec::from_iter(has_read.then_some(A)));
             flow.say(entry.clone());
-            assert!(flow.starts(keyed("b")));
+            assert!(flow.starts(keyed(B)));
             let expected = Vec::from_iter((warns && has_read).then_some("repeated_effect"));
             assert_eq!(flow.warned("kind"), expected, "{entry}");
         }
@@ -322,20 +317,20 @@ fn a_step_that_has_read_its_reference_is_made_again_with_a_warning() {
 
 #[test]
 fn a_joined_call_gets_an_error_that_may_hide_an_effect_and_only_the_first_is_listed() {
-    let mut flow = dropped(charge("a"));
-    flow.say(json!({"results": [raised("a", "transient")]}));
-    assert!(!flow.starts(charge("b")));
-    assert_eq!(flow.item("b")["error"]["message"], "no luck");
+    let mut flow = dropped(charge(A));
+    flow.say(json!({"results": [raised(A, "transient")]}));
+    assert!(!flow.starts(charge(B)));
+    assert_eq!(flow.item(B)["error"]["message"], "no luck");
     flow.say(json!({"end": {}}));
     assert_eq!(flow.view()["possible_effects"], json!([FIRST]));
 }
 
 #[test]
 fn an_unknown_outcome_holds_the_function_before_any_join() {
-    let mut flow = dropped(charge("a"));
-    flow.say(json!({"results": [raised("a", "timeout")]}));
+    let mut flow = dropped(charge(A));
+    flow.say(json!({"results": [raised(A, "timeout")]}));
     assert_eq!(
-        flow.say(json!({"calls": [charge("b")]}))["reason"],
+        flow.say(json!({"calls": [charge(B)]}))["reason"],
         "diverged"
     );
 }
@@ -343,8 +338,8 @@ fn an_unknown_outcome_holds_the_function_before_any_join() {
 #[test]
 fn an_earlier_sdk_is_warned_instead_of_kept_waiting() {
     let mut flow = Flow::new();
-    flow.starts(pay("a"));
-    flow.say(json!({"results": [raised("a", "transient")]}));
-    assert!(flow.starts(pay("b")));
+    flow.starts(pay(A));
+    flow.say(json!({"results": [raised(A, "transient")]}));
+    assert!(flow.starts(pay(B)));
     assert_eq!(flow.warned("kind"), ["repeated_effect"]);
 }

@@ -86,10 +86,7 @@ impl Run {
 
     fn list_call(&mut self, workflow: StepIndex, step: StepIndex) {
         let concern = self.minds_equal_calls(step).then(|| self.concern(step));
-        let likeness = || {
-            let known = self.record(workflow)?.equal_calls.likeness(step);
-            known.or_else(|| self.recorded_call(step).map(Likeness::of))
-        };
+        let likeness = || Likeness::of(self.recorded_call(step)?);
         let place = concern.flatten().and_then(|it| Some((likeness()?, it)));
         if let Some(record) = self.record_mut(workflow) {
             record.equal_calls.list(step, place);
