@@ -25,6 +25,8 @@ def both(*kinds: str) -> list[str]:
 UNPAID = ["rewound-settled", "rewound-fresh", *both("large", "inherits")]
 FOUND = ["rewound-paid", "fresh-cut", *both("unclear", "unclear2", "lost")]
 """The claims whose payment only a look-up can find."""
+ASKED = both("unclear", "unclear2-child")
+"""The runs that ask a person, although a look-up would find their payments by now."""
 CLAIMS = sorted([*KEPT["bank"], *UNPAID])
 CALLS = [
     *(f"pay {claim}" for claim in UNPAID),
@@ -73,6 +75,14 @@ class Shop:
         )
         self.act(name, "steps/settle.ask.1/answer", "Monday")
 
+    def events(self, name: str) -> list[Any]:
+        return self.api(f"/runs/{IDS[name]}/events?limit=1000")
+
+    def looked_up(self) -> list[str]:
+        """Those of `ASKED` whose call was looked up after their question."""
+        types = {name: [event["type"] for event in self.events(name)] for name in ASKED}
+        return [name for name, its in types.items() if "look_up_started" in its[its.index("outcome_asked") :]]
+
     def paid(self) -> list[str]:
         return sorted(line.split()[0] for line in (self.folder / "bank.txt").read_text().splitlines())
 
@@ -99,13 +109,25 @@ def continue_runs(shop: Shop) -> None:
         assert shop.result(f"{age}-diary").startswith("15 so far")
         assert all(text in shop.result(f"{age}-talk") for text in ("Explain", "Repeat", "More"))
     assert shop.paid() == sorted(shop.booked().values()) == CLAIMS
+    assert shop.looked_up() == ASKED
+    _undo_cancelled_runs(shop)
+
+
+def _undo_cancelled_runs(shop: Shop) -> None:
+    """People may have settled these runs by hand, so nothing is settled or undone in them until somebody orders it."""
+    paths = {name: f"/runs/{IDS[name]}" for name in both("cancelled")}
+    for name, path in paths.items():
+        run = shop.api(path)
+        assert (run["undos_kept_back"], run["unknown_outcomes"]) == (True, ["transfer.wire.1"])
+        assert "late_settlements" not in run and shop.events(name)[-1]["type"] == "run_cancelled"
+        shop.act(name, "undo")
+    eventually(lambda: all(shop.api(path).get("undo", {}).get("completed") for path in paths.values()))
 
 
 def _answer_waits(shop: Shop) -> None:
     for name in ["rewound-paid", *both("large", "inherits-child")]:
         shop.act(name, "steps/settle.pay.1/approve", by="fay")
     for age in ("settled", "fresh"):
-        shop.act(f"{age}-cancelled", "undo")
         shop.act(f"{age}-held", "steps/order:code/answer", "keep")
         shop.act(f"{age}-held", "signals/delivered", "yes")
         shop.act(f"{age}-refused", "steps/transfer.wire.1/answer", {"outcome": "assume", "output": "by hand"})
@@ -118,7 +140,9 @@ def _answer_waits(shop: Shop) -> None:
         shop.repeat(name, "transfer.wire.1")
     # A look-up fails at once without a worker, so the worker must have shown itself.
     eventually(lambda: "rewound-fresh" in shop.booked().values())
-    for name in both("unclear", "unclear2-child"):
+    # The store is two days old, so an automatic look-up would have been due at the start.
+    assert shop.looked_up() == []
+    for name in ASKED:
         shop.act(name, "steps/settle.pay.1/try-now")
     # The node looks for this one by itself, but only for a minute. The request is refused if it has found it.
     shop.ask(f"/runs/{IDS['fresh-cut']}/steps/settle.pay.1/try-now", {})
