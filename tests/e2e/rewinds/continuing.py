@@ -8,7 +8,7 @@ from collections.abc import Callable, Iterator
 from hashlib import sha256
 from typing import Any
 
-from compatibility import store_01e03355, store_races
+from compatibility import store_01e03355, store_payments, store_races
 from kit import ROOT, Node, Process, Response, Server, eventually, python_worker, token_hash
 
 ECHO = {"steps": [{"id": "a", "tool": "echo"}]}
@@ -237,6 +237,11 @@ def end_claims(node: Node, _: Any) -> None:
             runs.ended(name)
 
 
+def end_payments(node: Node, _: Any) -> None:
+    with python_worker(node.folder, store_payments.APPLICATION, node.url, store_payments.VERSION, name="app"):
+        store_payments.continue_runs(store_payments.Desk(node.url))
+
+
 CONTINUATIONS: dict[str, Callable[[Node, Any], None]] = {
     **dict.fromkeys(
         ["cluster", "console", "doubts", "loops-and-waits", "receipts", "schedules", "workers"], signal_runs
@@ -252,6 +257,7 @@ CONTINUATIONS: dict[str, Callable[[Node, Any], None]] = {
     "drops": end_claims,
     "effects": pay_and_look_up,
     "notes": roll_back,
+    "payments": end_payments,
     "races": end_races,
     "rewound": assume_payments,
     "threads": continue_turns,

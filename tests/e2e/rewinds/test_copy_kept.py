@@ -30,10 +30,16 @@ VARYING = {
     "applications": ["suspected", "waited_ms"],
     "format-1": ["suspected", "waited_ms", "duration_ms", "time", "p50_ms", "p95_ms"],
     "01e03355": ["suspected", "waited_ms", "time"],
+    "payments": ["suspected", "waited_ms", "time"],
 }
 """These stores have running steps, which each node takes up and times by itself."""
-LOOKED_UP = {"01a2d8a4-316f-7562-8ea1-384fce83cd64"}
-"""A run of 01e03355 that was killed in a payment. Each node looks for that payment at its own pace."""
+LOOKED_UP = {
+    "01a2d8a4-316f-7562-8ea1-384fce83cd64",
+    "01a2e024-fef5-77a1-ad51-249db8f89b29",
+    "01a2e025-3445-7dc5-b8a1-1f06b9ca0d02",
+    "01a2e025-4f8e-74ba-b45d-31d9cdb95894",
+}
+"""A run of 01e03355 and three of `payments` whose look-ups go on. Each node makes those at its own pace."""
 
 
 @pytest.fixture(scope="module")
