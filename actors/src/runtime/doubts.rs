@@ -50,6 +50,8 @@ impl Runtime {
             return Ok(None);
         };
         let (services, now) = (&self.services, self.now());
+        // It checks an assumed result against the call's type.
+        known.run.use_catalog(services.tools.current());
         let is_possible = self.settles_ended_calls().await?;
         if !self.holds(id.shard()) {
             return Err(ChangeError::Elsewhere(id.shard()));

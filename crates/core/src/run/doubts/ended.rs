@@ -157,6 +157,12 @@ impl Run {
             );
             return Err(Rejected::TooLarge(problem.into()));
         }
+        // A retry would go on with this output, and an undo gets it.
+        if let Some(problem) =
+            (answer.output.as_ref()).and_then(|it| self.misfit_of_result(step, it))
+        {
+            return Err(Rejected::UnfitAnswer(format!("step {name}: {problem}")));
+        }
         if answer.attempt.is_some_and(|named| named != attempt) {
             return Err(Rejected::AsksAgain(name));
         }

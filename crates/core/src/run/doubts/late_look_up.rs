@@ -7,7 +7,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use super::look_up::{Finding, read_finding};
+use super::look_up::{Finding, read_finding, task_of};
 use super::records::{DoubtRecord, LateFinding, LateSettlement};
 use crate::event::{AddedEvent, Reconcile, Record, Settled};
 use crate::ids::StepIndex;
@@ -15,7 +15,7 @@ use crate::json::Json;
 use crate::limits::{LATE_OUTPUT_BYTES, LOOK_UP_PERIOD, STORED_FINDINGS};
 use crate::run::machine::context::Context;
 use crate::run::machine::report::bounded;
-use crate::run::{EffectState, Execution, LookUpNumber, Outcome, Run, StartStep, rewinds};
+use crate::run::{EffectState, LookUpNumber, Outcome, Run, StartStep, rewinds};
 use crate::time::Timestamp;
 use crate::tool::ToolError;
 
@@ -73,13 +73,7 @@ impl Run {
     #[doc(hidden)]
     pub fn late_look_up(&self, step: StepIndex, input: Json, serial: u32) -> Option<LateLookUp> {
         let number = LookUpNumber(FIRST_NUMBER + serial % FIRST_NUMBER);
-        let mut task = self.start_of(step, Execution::LookUp(number).pack(), input)?;
-        // A local call has no tool of its own. The workers of its workflow have its `reconcile` function.
-        let served_step = match self.executor(step).is_inline() {
-            true => self.parent_of(step)?,
-            false => step,
-        };
-        task.tool = self.tool(served_step)?.look_up_queue();
+        let mut task = task_of(self, step, number, input)?;
         // The call's key is from the round in which it was made, and not from one that has only run undos.
         let round = self.step(step)?.key_round.or(self.facts.undos.work_round);
         task.round = round.unwrap_or(self.round);

@@ -133,13 +133,23 @@ pub(in crate::run) fn look_up_is_due(run: &Run, cx: &mut Context<'_>, step: Step
 fn next_task(run: &Run, step: StepIndex) -> Option<Box<StartStep>> {
     let input = run.payload(run.step(step)?.input.as_ref()?)?;
     let number = run.facts.calls.doubts.calls.get(&step)?.next_look_up;
+    task_of(run, step, number, input.clone())
+}
+
+/// The task for a look-up of a call that has this input.
+pub(super) fn task_of(
+    run: &Run,
+    step: StepIndex,
+    number: LookUpNumber,
+    input: Json,
+) -> Option<Box<StartStep>> {
     // A local call has no tool of its own. The workers of its workflow have its `reconcile` function.
     let served_step = if run.executor(step).is_inline() {
         run.parent_of(step)?
     } else {
         step
     };
-    let mut task = run.start_of(step, Execution::LookUp(number).pack(), input.clone())?;
+    let mut task = run.start_of(step, Execution::LookUp(number).pack(), input)?;
     task.tool = run.tool(served_step)?.look_up_queue();
     Some(task)
 }

@@ -89,7 +89,7 @@ pub(in crate::run) struct Doubts {
     pub(super) calls: BTreeMap<StepIndex, ReconciledCall>,
     /// The calls that are in doubt now.
     pub(super) open: BTreeMap<StepIndex, Doubt>,
-    /// Those of them whose functions have yet to check an assumed result.
+    /// The calls in doubt whose functions have yet to check an assumed result.
     pub(super) assumed: BTreeSet<StepIndex>,
     /// By workflow and target: the JSON Schemas of the results that functions expect.
     pub(super) result_schemas: BTreeMap<StepIndex, BTreeMap<Arc<str>, Value>>,

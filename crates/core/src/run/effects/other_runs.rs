@@ -1,6 +1,6 @@
 //! What a run knows of the calls in its child runs, and in the runs that its functions have started.
 //!
-//! Those calls are in other journals, which the machine cannot read. So before a turn whose decisions depend on them,
+//! The calls of another run are in its own journal, which the machine cannot read. So before a turn whose decisions depend on them,
 //! the run's actor reads these runs from the store, and the run records what was seen:
 //!
 //! ```text

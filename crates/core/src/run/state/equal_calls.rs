@@ -58,7 +58,7 @@ pub(in crate::run) struct EqualCalls {
     by_step: BTreeMap<StepIndex, (Likeness, Concern)>,
     /// The calls that wait for an equal one, or have ended by joining it.
     following: BTreeMap<StepIndex, Following>,
-    /// The same links as pairs of the earlier call and its follower.
+    /// Each earlier call with each call that follows it.
     followers: BTreeSet<(StepIndex, StepIndex)>,
 }
 

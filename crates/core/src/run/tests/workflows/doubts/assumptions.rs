@@ -130,6 +130,21 @@ fn the_node_checks_the_result_of_a_dropped_call_since_an_equal_call_may_join_it(
 }
 
 #[test]
+fn the_node_checks_the_result_of_a_call_that_has_ended_in_doubt() {
+    let mut flow = typed();
+    flow.turn([Input::Cancel]);
+    flow.say(json!({}));
+    let (run, limits) = (&flow.bench.run, &flow.bench.limits);
+    for (output, fits) in [(json!("receipt-1"), false), (json!({"id": 1}), true)] {
+        let Input::Signal(signal) = assume(&output) else {
+            unreachable!()
+        };
+        let answered = run.answer_ended_call(flow.bench.index(PAY), &signal, Timestamp(9), limits);
+        assert_eq!(answered.is_ok(), fits, "{answered:?}");
+    }
+}
+
+#[test]
 fn a_retry_refuses_to_assume_a_result_that_misses_the_schema() {
     let mut flow = typed();
     flow.turn([Input::Cancel]);
