@@ -88,7 +88,8 @@ pub(super) enum Command {
     /// Continue a failed or cancelled run; completed steps do not run again
     ///
     /// A call that got no answer may have had its effect. It is repeated with the same idempotency key.
-    /// An at_most_once step is not repeated on its own: name it with --assume or --repeat.
+    /// An at-most-once call in doubt is not repeated on its own: settle it first with `crane runs answer`, or name it
+    /// with --assume or --repeat.
     /// On a terminal, it asks before it repeats one that has raised an error and may have had its effect.
     Retry(Retry),
     /// Mark the unknown outcomes and failed undos of an ended run as checked
@@ -119,7 +120,7 @@ pub(super) enum Command {
     ///
     /// A held workflow takes `--data keep` (use the result of the recorded call), `--data repeat` (make the new call
     /// as well) or `--data fail`. `crane runs show` prints both calls.
-    /// A call in doubt takes --assume, --repeat or --fail.
+    /// A call in doubt takes --assume or --fail, also after its run has ended, and --repeat while the call is open.
     Answer(Answer),
     /// Send a signal to a run that waits for it, or will
     Signal(SendSignal),

@@ -28,8 +28,11 @@ struct Outlook {
 pub(super) fn may_matter(guard: &ForkGuard, source: &Run, fork: &Submission) -> bool {
     let unsettled = unsettled_of(fork);
     let (calls, trails) = source.completed_calls(&Trail::new(source.id, &[]), &Reuse::default());
-    !(guard.repeat.is_empty() && calls.is_empty() && trails.is_empty())
-        || !(unsettled.calls.is_empty() && unsettled.children.is_empty())
+    let has_completed = !calls.is_empty() || !trails.is_empty();
+    let has_unsettled = !unsettled.calls.is_empty() || !unsettled.children.is_empty();
+    !guard.repeat.is_empty()
+        || has_completed
+        || has_unsettled
         || source.unknown_calls().next().is_some()
 }
 

@@ -98,7 +98,7 @@ fn name(run: &Run, number: usize) -> String {
     format!("{}/{number}", doubt_records_name(run))
 }
 
-fn invalid(error: serde_json::Error) -> ReadError {
+fn invalid(error: impl std::fmt::Display) -> ReadError {
     ReadError::Damaged(format!("invalid record of a call in doubt: {error}"))
 }
 

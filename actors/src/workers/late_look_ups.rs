@@ -61,7 +61,7 @@ impl Sweeper {
         let term = term.ok_or(ChangeError::Elsewhere(shard))?;
         let state = run.step(step).ok_or(ChangeError::NotFound(run.id))?;
         let prepared = match &state.input {
-            Some(input) => self.prepare(run, step, services.payloads.read(input).await?),
+            Some(input) => self.prepare(run, step, &services.payloads.read(input).await?),
             None => None,
         };
         let Some(look_up) = prepared else {
@@ -89,7 +89,7 @@ impl Sweeper {
 
     /// A look-up with a number that none in progress has. The number comes from the clock, so that the report of an
     /// earlier look-up, even of another node, is not taken for that of this one.
-    fn prepare(&self, run: &Run, step: StepIndex, input: Json) -> Option<LateLookUp> {
+    fn prepare(&self, run: &Run, step: StepIndex, input: &Json) -> Option<LateLookUp> {
         let mut serial = (self.services.clock.now().0 / 1_000) as u32;
         loop {
             let look_up = run.late_look_up(step, input.clone(), serial)?;

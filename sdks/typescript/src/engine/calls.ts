@@ -220,8 +220,7 @@ export class Calls {
         if (call.request.body?.reconciles && !call.scope.open.has(call)) this.#sendCancel(call)
         continue
       }
-      // An equal call that is open has joined this one, or the node has warned of both.
-      if (!call.scope.open.has(call) && !call.equals.open) warnOfAbandoned(call)
+      if (!call.scope.open.has(call)) warnOfAbandoned(call)
       result.output = outcome.output
       // A step that nothing awaits may have ended at the same time, and its result must be sent too.
       const isLast = call === finished.at(-1)!.call

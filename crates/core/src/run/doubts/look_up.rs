@@ -125,7 +125,7 @@ pub(in crate::run) fn look_up_is_due(run: &Run, cx: &mut Context<'_>, step: Step
         cx.decision.effects.push(Effect::StartStep(task));
     } else {
         let problem = Problem::Failed("the look-up has not answered".into());
-        end_without_verdict(run, cx, step, problem);
+        end_without_verdict(run, cx, step, &problem);
     }
 }
 
@@ -177,7 +177,7 @@ pub(in crate::run) fn look_up_reported(
         .and_then(|finding| judge(run, step, look_up, finding, cx.limits));
     match verdict {
         Ok(verdict) => settle(run, cx, step, verdict),
-        Err(problem) => end_without_verdict(run, cx, step, problem),
+        Err(problem) => end_without_verdict(run, cx, step, &problem),
     }
     Ok(())
 }
@@ -256,7 +256,7 @@ fn judge(
 
 /// Ends a look-up that has not settled its call. A repeat that has waited for it goes on. Otherwise a person is asked
 /// after the first few look-ups, and again if the repeat cannot be made.
-fn end_without_verdict(run: &Run, cx: &mut Context<'_>, step: StepIndex, problem: Problem) {
+fn end_without_verdict(run: &Run, cx: &mut Context<'_>, step: StepIndex, problem: &Problem) {
     let Some(doubt) = run.doubt(step) else {
         return;
     };

@@ -7,6 +7,7 @@
 //! The answer has two parts. The calls of this run are found by a walk through its steps. The calls of a child run or
 //! a started run are in another journal, and `other_runs.rs` says what this run knows of them.
 
+use std::cmp::Reverse;
 use std::collections::BTreeSet;
 
 use super::guard::Safeguard;
@@ -84,7 +85,9 @@ impl Run {
             contents.other_runs.extend(other);
             to_visit.extend(self.steps_directly_inside(step));
         }
-        contents.other_runs.sort_unstable_by(|a, b| b.0.cmp(&a.0));
+        contents
+            .other_runs
+            .sort_unstable_by_key(|(step, _)| Reverse(*step));
         contents
     }
 

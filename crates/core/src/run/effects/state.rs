@@ -82,13 +82,16 @@ impl Run {
             StepStatus::Failed | StepStatus::Cancelled => self.state_without_result(step, state),
             StepStatus::Running => EffectState::Running,
             StepStatus::Pending | StepStatus::Waiting => match state.input {
+                Some(_) if self.gets_no_further_attempt(step) => {
+                    self.state_without_result(step, state)
+                }
                 Some(_) => EffectState::Running,
                 None => EffectState::NotBegun,
             },
         }
     }
 
-    /// The state of a call that has failed or was cancelled.
+    /// The state of a call that has failed, was cancelled, or will not be tried again.
     fn state_without_result(&self, step: StepIndex, state: &StepState) -> EffectState {
         let hides_effect =
             |error: &ToolError| error.kind == ErrorKind::Transient && !error.had_no_effect();

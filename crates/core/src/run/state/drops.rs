@@ -82,6 +82,11 @@ impl Run {
         cancelling.is_dropped || cancelling.is_aborted
     }
 
+    /// Whether the step is a local call that was aborted. Only its function could begin another attempt, and it will not.
+    pub(in crate::run) fn gets_no_further_attempt(&self, step: StepIndex) -> bool {
+        self.cancelling(step).is_aborted && self.executor(step).starts_on_request()
+    }
+
     /// Whether the signal that ended this wait has gone back, because the function did not read it.
     #[doc(hidden)]
     pub fn has_returned_signal(&self, step: StepIndex) -> bool {

@@ -135,6 +135,11 @@ impl Run {
             .filter(|step| self.follows_as(*step, Follows::Joins))
     }
 
+    /// Whether a call has joined this one, and its caller still wants the outcome or has read it.
+    pub(in crate::run) fn is_claimed(&self, earlier: StepIndex) -> bool {
+        self.joiners(earlier).any(|it| !self.is_left_unread(it))
+    }
+
     pub(in crate::run) fn follows_as(&self, step: StepIndex, how: Follows) -> bool {
         self.following(step).is_some_and(|it| it.how == how)
     }

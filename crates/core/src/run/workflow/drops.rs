@@ -127,6 +127,10 @@ impl Deciding<'_, '_> {
             && !self.record()?.running.contains(&joined)
         {
             self.run.live.functions.given_up.insert(joined);
+            if self.run.status_of(joined) == Some(StepStatus::Completed) {
+                self.run.notice_abandoned(joined);
+                return self.commit();
+            }
         }
         Ok(())
     }
@@ -233,7 +237,7 @@ impl Run {
         self.call_state(step).is_some_and(follows_rules)
             && !self.is_left_unread(step)
             && self.mode().has_effects()
-            && (self.minds_equal_calls(step) && stands() || self.has_returned_after_effect(step))
+            && (self.minds_equal_calls(step) && stands() || self.may_act_inside(step))
     }
 
     /// Whether a call can be withdrawn without having had an effect. One that has joined another has begun with that.

@@ -46,7 +46,6 @@ impl Deciding<'_, '_> {
             .is_some_and(|it| it.cancelling.is_droppable());
         let event = match ruling {
             Ruling::Join if may_follow => {
-                self.run.live.functions.given_up.remove(&earlier);
                 self.cx
                     .decision
                     .events

@@ -79,7 +79,7 @@ impl Run {
             .iter()
             .flat_map(|content| self.unfinished_equals(record, content).into_values());
         // The calls that this entry drops are not in the index yet.
-        let dropped = entry.drop.iter().filter_map(|id| {
+        let dropped = entry.drop.iter().chain(&entry.aborted).filter_map(|id| {
             let (step, _) = record.find(id)?;
             let start = self.awaited_run(step);
             let step = start.map_or(Some(step), |run| record.unfinished.start_of(run))?;

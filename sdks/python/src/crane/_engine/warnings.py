@@ -141,10 +141,6 @@ def is_misuse(error: Exception) -> bool:
 
 def warn_of_abandoned(call: Call) -> None:
     """Warns of an at-most-once step that has succeeded in this process, although its caller has given it up."""
-    has_equal = call.scope.counts.get(call.digest, 0) > 1
-    if has_equal and any(other is not call and other.digest == call.digest for other in call.scope.open):
-        # The open call has joined this one, or the node has warned of both.
-        return
     problem = "has had its effect, but its caller has given it up and does not know that"
     advice = "wait for its result, and give its approval a timeout in place of a race"
     warn(call.scope, "abandoned_effect", f"{call.form.what} {problem}; {advice}", call.step)

@@ -104,7 +104,7 @@ class Operator:
     def _undo(self, run: str, event: Node) -> None:
         if self._send("undoes", run, "/undo", _GUARD) is not None and event["insists"]:
             self._books.allow_refund("")
-            self._send("undoes anyway", run, "/undo", {})
+            self._send("undoes anyway", run, "/undo", {"anyway": True})
 
     def _fork(self, run: str, event: Node) -> None:
         calls = self._get(f"/runs/{run}")["execution_log"]

@@ -59,7 +59,7 @@ fn an_equal_call_joins_a_dropped_one_and_any_other_is_made() {
 }
 
 #[test]
-fn an_aborted_call_is_joined_and_keeps_its_further_attempts() {
+fn an_aborted_call_is_joined_and_made_anew_if_it_had_no_effect() {
     for (member, is_joined) in [("aborted", true), ("cancel", false)] {
         let mut flow = Flow::dropping();
         flow.starts(pay(A));
@@ -72,11 +72,25 @@ fn an_aborted_call_is_joined_and_keeps_its_further_attempts() {
     flow.say(json!({"aborted": [B], "cancel": [B], "calls": [pay(C)]}));
     flow.say(json!({"results": [raised(A, "transient")]}));
     flow.turn([settle(json!({"outcome": "repeat"}))]);
-    assert!(flow.starts(pay(A)));
-    flow.say(json!({"results": [{"id": A, "attempt": 2, "output": 5}]}));
-    assert_eq!(flow.item(C)["output"], 5);
+    assert!(flow.starts(pay(C)));
+    flow.say(json!({"results": [done(C)]}));
     assert_eq!(flow.warned("kind"), ["joined_call"]);
     flow.say(json!({"end": {}}));
+}
+
+#[test]
+fn a_call_is_abandoned_only_if_no_joined_call_wants_its_outcome() {
+    for (drop, kinds) in [
+        (vec![], vec!["joined_call"]),
+        (vec![B], vec!["joined_call", "abandoned_effect"]),
+    ] {
+        let mut flow = dropped(pay(A));
+        flow.starts(pay(B));
+        flow.say(json!({"drop": drop}));
+        let warning = json!({"kind": "abandoned_effect", "step": FIRST, "message": "m"});
+        flow.say(json!({"warnings": [warning], "results": [done(A)]}));
+        assert_eq!(flow.warned("kind"), kinds);
+    }
 }
 
 #[test]

@@ -121,7 +121,7 @@ fn nothing_is_suspected_on_the_same_code_or_beside_a_call_without_effect() {
 fn a_fork_on_new_code_suspects_only_the_steps_that_its_source_has_not_called() {
     let reserve = with_input(local("r", "reserve"), json!({"claim": 7}));
     let mut source = after(pay(json!({"claim": 7})), "v1");
-    source.say(json!({"calls": [reserve.clone()]}));
+    source.say(json!({"calls": [reserve]}));
     source.say(json!({"results": [raised("r", "permanent")]}));
     source.say(json!({"end": {"error": {"kind": "permanent"}}}));
     for (version, is_new) in [("v1", false), ("v2", true)] {

@@ -22,8 +22,10 @@ fn yes() -> Input {
     answer(PAY, json!({"approved": true}))
 }
 
+type Delay = fn(Value) -> Flow;
+
 /// Each function sends its call as `old`, and leaves it unstarted, so that it starts when it is sent again.
-const DELAYS: [(&str, fn(Value) -> Flow); 5] = [
+const DELAYS: [(&str, Delay); 5] = [
     ("approval", |old| {
         let mut flow = Flow::new();
         flow.say(json!({"calls": [approved(old)]}));

@@ -97,8 +97,7 @@ impl Run {
         let state = Some(self.effect_state(step)).filter(|state| state.stands())?;
         let is_unread = self.is_left_unread(step);
         // A fork knows neither when a copied call was made, nor whether another caller has read its outcome.
-        let is_claimed =
-            || self.is_kept(step) || self.joiners(step).any(|it| !self.is_left_unread(it));
+        let is_claimed = || self.is_kept(step) || self.is_claimed(step);
         match state {
             _ if is_unread && !is_claimed() => Some(Concern::Unclaimed),
             EffectState::InDoubt(Doubted::Open) => Some(Concern::Unsettled),

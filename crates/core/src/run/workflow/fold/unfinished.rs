@@ -21,13 +21,17 @@ impl Run {
 
     /// Whether a call was dropped or has failed, so that its caller has no result.
     pub(in crate::run::workflow) fn is_unfinished(&self, step: StepIndex) -> bool {
-        self.is_dropped(step)
+        self.is_left_unread(step)
             || self.is_left_for_next_attempt(step)
             || self.status_of(step) == Some(StepStatus::Failed)
     }
 
-    /// Whether a workflow, an agent, a plan or a wait for a run has completed, and an at-most-once call may stand in it.
-    pub(in crate::run::workflow) fn has_returned_after_effect(&self, step: StepIndex) -> bool {
+    /// Whether an at-most-once call may stand in a workflow, an agent, a plan or a wait for a run that has completed, or
+    /// may come to stand in one that runs.
+    pub(in crate::run::workflow) fn may_act_inside(&self, step: StepIndex) -> bool {
+        if self.is_in_progress(step) {
+            return self.has_calls_of_its_own(step) && self.last_attempt(step).0 > 0;
+        }
         let may_have_acted = || {
             let contents = self.contents_of(step);
             contents.call.is_some() || !contents.other_runs.is_empty()

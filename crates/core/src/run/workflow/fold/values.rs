@@ -137,6 +137,7 @@ impl Run {
                 let (step, _) = record.find(&call)?;
                 record.find_mut(&call)?.cancelling.is_aborted = true;
                 self.track_equal_calls(workflow, step);
+                self.track_unfinished(workflow, step);
             }
             Note::ReferenceWithheld(call) => {
                 record.find_mut(&call)?.reference = ReferenceUse::Withheld;

@@ -115,7 +115,7 @@ impl Run {
                 continue;
             }
             let shared = BTreeSet::from_iter(shared.map(|(_, step)| step).chain([first]));
-            let divergence = self.hold_of_suspect(&new, &protected, shared);
+            let divergence = self.hold_of_suspect(&new, &protected, &shared);
             return Judgment::Hold(Box::new(divergence), new.recorded.map(|(step, _)| step));
         }
         Judgment::Withhold(withheld)
@@ -183,7 +183,7 @@ impl Run {
         &self,
         new: &Candidate<'_>,
         protected: &Protected,
-        shared: BTreeSet<StepIndex>,
+        shared: &BTreeSet<StepIndex>,
     ) -> Divergence {
         let first = shared.first().copied().unwrap_or(StepIndex(0));
         // The answer is about all calls of that target, so that a loop of payments needs only one.
@@ -210,11 +210,11 @@ impl Run {
                 ..new.request.shown()
             }),
             error: None,
-            recorded: self.shown_calls(shared.iter().chain(replaced.difference(&shared))),
+            recorded: self.shown_calls(shared.iter().chain(replaced.difference(shared))),
             // The result of a start is the id of a run, which no recorded call has.
             may_keep: new.recorded.is_some() && replaced.iter().any(may_take),
             // The suspect may be a harmless addition, so `repeat` only lets it pass, and lifts no protection.
-            passed: replaced.union(&shared).copied().collect(),
+            passed: replaced.union(shared).copied().collect(),
             replaced: replaced.into_iter().collect(),
             unmet: None,
         }

@@ -414,3 +414,14 @@ fn a_call_is_compared_with_a_bounded_number_of_earlier_ones() {
         flow.say(json!({"drop": [format!("c.{number}")]}));
     }
 }
+
+#[test]
+fn an_aborted_workflow_counts_like_a_dropped_one_although_it_goes_on() {
+    for (aborted, is_held) in [(vec!["c.1"], true), (vec![], false)] {
+        let mut flow = checking_out(&checkout(1), &pay("ask"));
+        flow.say(json!({"aborted": aborted, "cancel": ["c.1"]}));
+        let answer = flow.say(json!({"calls": [checkout(2)]}));
+        assert_eq!(answer["reason"] == "diverged", is_held);
+        assert_eq!(flow.status(INNER), StepStatus::Running);
+    }
+}

@@ -31,7 +31,8 @@ fn a_repeat_takes_what_its_look_up_finds() {
 
 #[test]
 fn a_repeat_goes_on_if_its_look_up_finds_nothing_and_says_if_that_failed() {
-    let ends: [(fn(&mut Flow), bool); 5] = [
+    type End = fn(&mut Flow);
+    let ends: [(End, bool); 5] = [
         (|flow| flow.finds(json!({"nothing": ""})), false),
         (|flow| flow.finds(json!({"no_effect": ""})), false),
         (|flow| flow.finds(json!({"unclear": "down"})), true),
