@@ -65,7 +65,7 @@ impl Run {
         let Some(state) = self.step(step).filter(|_| is_call) else {
             return EffectState::NotBegun;
         };
-        if self.doubt(step).is_some() {
+        if state.is_in_doubt() {
             return EffectState::InDoubt(Doubted::Open);
         } else if self.is_undone(step) {
             return EffectState::Undone;

@@ -122,6 +122,9 @@ impl Run {
         let earlier = following.earlier;
         if following.how == Follows::Joins && self.take_outcome(cx, step, earlier) {
             return;
+        } else if self.is_left_unread(step) {
+            // Its caller gave it up before it began, and may have made another call in its place.
+            return cx.note(self.withdrawal(step));
         }
         if self.effect_state(earlier).stands() {
             let warning = self.warning_of_equal_call(step, earlier);

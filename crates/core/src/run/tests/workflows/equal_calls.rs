@@ -72,6 +72,7 @@ fn an_aborted_call_is_joined_and_made_anew_if_it_had_no_effect() {
     flow.say(json!({"aborted": [B], "cancel": [B], "calls": [pay(C)]}));
     flow.say(json!({"results": [raised(A, "transient")]}));
     flow.turn([settle(json!({"outcome": "repeat"}))]);
+    assert_eq!(flow.status(SECOND), StepStatus::Cancelled);
     assert!(flow.starts(pay(C)));
     flow.say(json!({"results": [done(C)]}));
     assert_eq!(flow.warned("kind"), ["joined_call"]);
