@@ -95,7 +95,7 @@ fn commands_agree_about_a_held_run() {
     let cases = [
         ("runs list --status hold", ", held"),
         (top.as_str(), " held "),
-        ("waits", " order "),
+        ("waits", "\norder is held: "),
         ("runs retry last", "is held; to run the code again"),
         ("runs show last --step x", "are order, order.charge.1\n"),
         ("runs show last", repeat),

@@ -3,10 +3,7 @@
 
 use crane_core::run::EarlierCall;
 use crane_core::{Run, RunId, Timestamp, limits};
-use crane_store::ClusterFeature;
 use serde::{Deserialize, Serialize};
-
-use super::line::Line;
 
 /// A turn that has left a call in doubt, or was cut off after a call that is at most once or approved.
 #[derive(Clone, Copy, Debug, PartialEq, Serialize, Deserialize)]
@@ -39,7 +36,12 @@ impl EarlierTurn {
 }
 
 /// Replaces what `turns` has of `run`, and forgets the turns that are too old or too many.
-fn remember(turns: &mut Vec<EarlierTurn>, run: RunId, entry: Option<EarlierTurn>, now: Timestamp) {
+pub(super) fn remember(
+    turns: &mut Vec<EarlierTurn>,
+    run: RunId,
+    entry: Option<EarlierTurn>,
+    now: Timestamp,
+) {
     turns.retain(|turn| turn.run != run && turn.until.is_none_or(|until| until > now));
     turns.extend(entry);
     if turns.len() > limits::EARLIER_TURNS {
@@ -48,21 +50,9 @@ fn remember(turns: &mut Vec<EarlierTurn>, run: RunId, entry: Option<EarlierTurn>
     }
 }
 
-impl Line<'_> {
-    /// Notes what a turn that is being settled leaves to later ones. Call it after the head has got the turn's end.
-    pub(super) fn remember_calls(&mut self, run: RunId, entry: Option<EarlierTurn>) {
-        let head = &mut self.head;
-        remember(&mut head.earlier_turns, run, entry, head.updated_at);
-    }
-
-    /// The turns to name to the next one. A node of an earlier release could not load a run that has such names.
-    pub(super) async fn earlier_turns(&self) -> Vec<RunId> {
-        let turns = &self.head.earlier_turns;
-        match !turns.is_empty() && self.services.may_use(ClusterFeature::Drops).await {
-            true => turns.iter().map(|turn| turn.run).collect(),
-            false => Vec::new(),
-        }
-    }
+/// The runs of these turns.
+pub(super) fn runs_of(turns: &[EarlierTurn]) -> Vec<RunId> {
+    turns.iter().map(|turn| turn.run).collect()
 }
 
 #[cfg(test)]

@@ -5,9 +5,10 @@ use std::sync::Arc;
 
 use crane_core::concurrency::thread::Handover;
 use crane_core::{Json, RunId, RunStatus, Timestamp, ToolName, limits};
-use crane_store::Error;
+use crane_store::{ClusterFeature, Error};
 use serde::Serialize;
 
+use super::earlier;
 use super::line::Line;
 use super::rows::{Numbered, Work, row};
 
@@ -46,7 +47,11 @@ impl Line<'_> {
     /// state.
     pub(super) async fn interrupted(&self, holder: u64) -> Result<Handover, Error> {
         let mut handover = Handover::default();
-        handover.earlier_turns = self.earlier_turns().await;
+        // A node of an earlier release could not load a run that names earlier turns.
+        let turns = &self.head.earlier_turns;
+        if !turns.is_empty() && self.services.may_use(ClusterFeature::Drops).await {
+            handover.earlier_turns = earlier::runs_of(turns);
+        }
         let (mut items, mut bytes) = (Vec::new(), 0);
         for (number, _) in self.open(limits::INTERRUPTED_MESSAGES).await? {
             if number >= holder || bytes > limits::INTERRUPTED_BYTES {

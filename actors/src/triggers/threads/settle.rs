@@ -12,7 +12,7 @@ use crane_core::run::view::without_credentials;
 use crane_core::{Json, Round, Run, RunId, RunStatus, StepIndex, StepStatus, ToolName, limits};
 use crane_store::Error;
 
-use super::earlier::EarlierTurn;
+use super::earlier::{self, EarlierTurn};
 use super::line::Line;
 use super::rows::{Finished, Numbered, Open, Place, Turn, Unknown, Work, row, spare_key};
 use crate::support::error::ReadError;
@@ -172,7 +172,13 @@ impl Line<'_> {
         let head = &mut self.head;
         head.admitted = head.admitted.max(number * u64::from(ended.was_admitted));
         head.updated_at = head.updated_at.max(turn.completed_at.unwrap_or_default());
-        self.remember_calls(place.run, ended.earlier_turn);
+        let head = &mut self.head;
+        earlier::remember(
+            &mut head.earlier_turns,
+            place.run,
+            ended.earlier_turn,
+            head.updated_at,
+        );
         if state.is_some() {
             self.head.has_state = true;
             self.set(self.key("state"), state).await?;

@@ -40,7 +40,7 @@ pub enum Awaiting {
     /// It has dropped the call, whose outcome is still to be had.
     Dropped,
     /// It has dropped the call, but another caller has read the outcome, or the call ended more than an hour ago.
-    Forgotten,
+    Lapsed,
 }
 
 /// What is about to begin, and what that has to do with the earlier call.
@@ -143,13 +143,13 @@ pub fn may_begin(occasion: Occasion, earlier: Earlier) -> Ruling {
 
 /// The ruling on a call that equals an earlier one, which stands and has some safeguard. The first arm that fits counts.
 fn equal_call(awaiting: Awaiting, earlier: Earlier) -> Ruling {
-    use Awaiting::{Both, Dropped, Forgotten, Unclear};
+    use Awaiting::{Both, Dropped, Lapsed, Unclear};
     use EffectState::{InDoubt, Running};
 
     match (awaiting, earlier.state) {
         (Dropped, _) if earlier.safeguard >= Safeguard::AtMostOnce => Ruling::Join,
         (_, InDoubt(Doubted::Open)) if earlier.safeguard == Safeguard::Reconcile => Ruling::Wait,
-        (Dropped | Forgotten, _) | (_, InDoubt(_)) | (Unclear, Running) => Ruling::Warn,
+        (Dropped | Lapsed, _) | (_, InDoubt(_)) | (Unclear, Running) => Ruling::Warn,
         // An equal call beside a running one, or after its result, is a call of its own, like the items of a list.
         (Both | Unclear, _) => Ruling::Begin,
     }

@@ -22,7 +22,7 @@ pub(in crate::run) enum Concern {
     /// It was dropped, and no other caller has taken its outcome.
     Unclaimed,
     /// It stays open until it is settled.
-    Unsettled,
+    Open,
     /// It was dropped, or has ended in doubt.
     Uncertain,
     /// It is running.

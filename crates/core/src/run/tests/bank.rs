@@ -183,7 +183,7 @@ impl Bank {
         let awaiting = match call.caller {
             Caller::Waits | Caller::Left => Awaiting::Unclear,
             Caller::Dropped => Awaiting::Dropped,
-            Caller::DroppedLongAgo => Awaiting::Forgotten,
+            Caller::DroppedLongAgo => Awaiting::Lapsed,
         };
         match (occasion, self.ruling(occasion, call)) {
             (Occasion::SameTarget, Ruling::Begin) => {

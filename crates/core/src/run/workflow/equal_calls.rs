@@ -85,7 +85,7 @@ impl Deciding<'_, '_> {
         let joined = rulings(Concern::Unclaimed).rfind(|(_, ruling)| *ruling == Ruling::Join);
         joined.or_else(|| {
             // The oldest running call is the one that the function is most likely to have stopped waiting for.
-            rulings(Concern::Unsettled)
+            rulings(Concern::Open)
                 .chain(rulings(Concern::Unclaimed))
                 .chain(rulings(Concern::Uncertain))
                 .chain(rulings(Concern::Running).take(1))
@@ -106,7 +106,7 @@ impl Deciding<'_, '_> {
             (run.call_state(earlier)).is_some_and(|it| it.added > self.reply.events.0);
         match run.is_left_unread(earlier) {
             true if concern == Concern::Unclaimed && !is_old => Awaiting::Dropped,
-            true => Awaiting::Forgotten,
+            true => Awaiting::Lapsed,
             false if is_of_this_entry => Awaiting::Both,
             false => Awaiting::Unclear,
         }

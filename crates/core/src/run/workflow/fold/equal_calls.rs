@@ -100,7 +100,7 @@ impl Run {
         let is_claimed = || self.is_kept(step) || self.is_claimed(step);
         match state {
             _ if is_unread && !is_claimed() => Some(Concern::Unclaimed),
-            EffectState::InDoubt(Doubted::Open) => Some(Concern::Unsettled),
+            EffectState::InDoubt(Doubted::Open) => Some(Concern::Open),
             _ if is_unread || state.is_in_doubt() => Some(Concern::Uncertain),
             EffectState::Running => Some(Concern::Running),
             _ => None,
