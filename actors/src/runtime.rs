@@ -359,6 +359,7 @@ impl Runtime {
     /// When the store cannot make its last writes durable.
     pub async fn shutdown(&self, grace: Duration) -> Result<(), crane_store::Error> {
         self.services.stopping.store(true, Ordering::Release);
+        self.services.ended_doubts.changed.notify_one();
         self.close(&self.services.terms.all(), grace).await;
         let (sender, stopped) = oneshot::channel();
         self.node.send(NodeMsg::Stop(sender));

@@ -5,6 +5,7 @@
 //! in the store's index of runs in doubt, and begins their schedules anew.
 
 use std::collections::{BTreeSet, HashSet};
+use std::ops::ControlFlow;
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 
@@ -46,36 +47,36 @@ struct Visitor {
 impl Visitor {
     async fn work(&self) {
         let mut searched = HashSet::new();
-        while let Some(pause) = self.begin_due(&mut searched).await {
-            _ = tokio::time::timeout(pause, self.visits.changed.notified()).await;
+        while let ControlFlow::Continue(pause) = self.begin_due(&mut searched).await {
+            let changed = self.visits.changed.notified();
+            match pause {
+                Some(pause) => _ = tokio::time::timeout(pause, changed).await,
+                None => changed.await,
+            }
         }
     }
 
-    /// Begins the visits that are due. Returns the time until the next one; `None` if the node is stopping.
-    async fn begin_due(&self, searched: &mut HashSet<Fence>) -> Option<Duration> {
-        if has_new_shards(&*self.services.upgrade()?, searched) {
-            // Shards come in batches, and their workers need a moment to connect.
-            tokio::time::sleep(limits::HELD_SWEEP).await;
-        }
-        let (services, shards) = self.services.upgrade().zip(self.shards.upgrade())?;
-        let mut longest = limits::LONGEST_LOOK_UP_PAUSE;
-        if services.is_stopping() {
-            return None;
-        } else if let Err(error) = search_new_shards(&services, searched).await {
+    /// Begins the visits that are due, unless the node is stopping. Returns the time until there is more to do, if any.
+    async fn begin_due(&self, searched: &mut HashSet<Fence>) -> ControlFlow<(), Option<Duration>> {
+        let node = self.services.upgrade().zip(self.shards.upgrade());
+        let Some((services, shards)) = node.filter(|(services, _)| !services.is_stopping()) else {
+            return ControlFlow::Break(());
+        };
+        let mut next_search = None;
+        if let Err(error) = search_new_shards(&services, searched).await {
             tracing::warn!(%error, "the ended runs with calls in doubt were not listed, will be tried again");
-            longest = limits::DOUBT_SEARCH_PAUSE;
+            next_search = Some(limits::DOUBT_SEARCH_PAUSE);
         }
         while let Some((run, before)) = self.visits.take_due(services.clock.now()) {
-            let place = self.places.clone().acquire_owned().await.ok()?;
+            let place = self.places.clone().acquire_owned().await;
             let sweeper = Sweeper::new(&services, &shards);
             background(async move {
                 Box::pin(visit(&sweeper, run, before)).await;
                 drop(place);
             });
         }
-        let now = services.clock.now();
-        let next = self.visits.next().map(|at| at.since(now));
-        Some(next.map_or(longest, |next| next.min(longest)))
+        let next_visit = self.visits.next().map(|at| at.since(services.clock.now()));
+        ControlFlow::Continue(next_visit.into_iter().chain(next_search).min())
     }
 }
 
@@ -107,7 +108,10 @@ async fn search_new_shards(
         let now = services.clock.now();
         for (run, summary) in page {
             if (summary.completed_at).is_some_and(|at| now.since(at) <= limits::LOOK_UP_PERIOD) {
-                services.ended_doubts.plan(run, now, 0);
+                // The workers need a moment to connect.
+                services
+                    .ended_doubts
+                    .plan(run, now.after(limits::HELD_SWEEP), 0);
             }
         }
     }

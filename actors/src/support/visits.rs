@@ -10,7 +10,7 @@ use tokio::sync::Notify;
 #[derive(Debug, Default)]
 pub(crate) struct Visits {
     planned: Mutex<Planned>,
-    /// Notified when a visit was added, or the node's shards have changed.
+    /// Notified when a visit was added, the node's shards have changed, or the node stops.
     pub(crate) changed: Notify,
 }
 

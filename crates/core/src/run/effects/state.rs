@@ -106,7 +106,7 @@ impl Run {
         } else if state.error.as_ref().is_some_and(hides_effect) && self.settlement(step).is_none()
         {
             EffectState::InDoubt(Doubted::Raised)
-        } else if state.attempt == Attempt(0) {
+        } else if state.attempt == Attempt(0) && state.input.is_none() {
             EffectState::NotBegun
         } else {
             EffectState::NotDone

@@ -36,6 +36,8 @@ pub(in crate::run) enum Change {
     Refuse,
     /// It completes without an attempt, with the result from a fork's source or one that a retry assumes.
     Inherit,
+    /// It fails without an attempt, with an error that the function has handled in a fork's source.
+    InheritError,
 }
 
 impl EffectState {
@@ -43,8 +45,8 @@ impl EffectState {
     /// wait, and the call goes on.
     pub(in crate::run) fn after(self, change: Change) -> Option<Self> {
         use Change::{
-            Begin, Contradict, CutOff, Decline, Doubt, Inherit, Raise, Refuse, Reopen, Return,
-            SettleAsDone, SettleAsNotDone, TryAgain, Undo,
+            Begin, Contradict, CutOff, Decline, Doubt, Inherit, InheritError, Raise, Refuse,
+            Reopen, Return, SettleAsDone, SettleAsNotDone, TryAgain, Undo,
         };
         use Doubted::{Contradicted, Open, Raised, Unanswered};
         use EffectState::{Done, InDoubt, NotBegun, NotDone, Running, Undone};
@@ -53,6 +55,7 @@ impl EffectState {
             (NotBegun | Done, Begin) => Running,
             (NotBegun, Refuse) => NotDone,
             (NotBegun, Inherit) => Done,
+            (NotBegun, InheritError) => InDoubt(Raised),
 
             (Running, Return) => Done,
             (Running, Decline) => NotDone,

@@ -132,7 +132,11 @@ impl Bank {
             Change::TryAgain => matches!(call.caller, Caller::Waits | Caller::Left),
             Change::Undo => self.may_undo(world, &call),
             // The model makes a new call for each of these.
-            Change::Begin | Change::Reopen | Change::Refuse | Change::Inherit => false,
+            Change::Begin
+            | Change::Reopen
+            | Change::Refuse
+            | Change::Inherit
+            | Change::InheritError => false,
         };
         call.state = call.state.after(change).filter(|_| is_possible)?;
         match change {

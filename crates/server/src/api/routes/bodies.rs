@@ -50,10 +50,12 @@ pub(super) fn describe(schemas: &mut Value) {
         named::<tools::WorkflowSettings>,
         named::<waits::OpenWait>,
         named::<waits::Waiting>,
+        named::<work::CheckedResult>,
         named::<work::DescribedCallResult>,
         named::<work::DescribedEntry>,
         named::<work::DescribedTaskError>,
         named::<work::RecordedError>,
+        named::<work::ResultType>,
         named::<work::SentResponse>,
         named::<work::SentTask>,
     ];

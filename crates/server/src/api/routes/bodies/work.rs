@@ -128,7 +128,7 @@ pub(super) struct DescribedCallResult {
 /// The type that a function expects of the results of a step or a tool.
 #[derive(Serialize, ToSchema)]
 #[allow(dead_code, reason = "read by the derive alone")]
-struct ResultType {
+pub(super) struct ResultType {
     /// The name of the step or tool.
     target: String,
     /// Whether it is a tool.
@@ -141,7 +141,7 @@ struct ResultType {
 /// What a function has found out about a result that a person has assumed.
 #[derive(Serialize, ToSchema)]
 #[allow(dead_code, reason = "read by the derive alone")]
-struct CheckedResult {
+pub(super) struct CheckedResult {
     /// The id of the call.
     id: String,
     /// The `seq` that has come with the result.
