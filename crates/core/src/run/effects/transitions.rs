@@ -34,6 +34,8 @@ pub(in crate::run) enum Change {
     Reopen,
     /// It fails or is cancelled before an attempt begins.
     Refuse,
+    /// A retry has reopened it in doubt, and it ends again before an attempt begins.
+    Relapse,
     /// It completes without an attempt, with the result from a fork's source or one that a retry assumes.
     Inherit,
     /// It fails without an attempt, with an error that the function has handled in a fork's source.
@@ -46,7 +48,7 @@ impl EffectState {
     pub(in crate::run) fn after(self, change: Change) -> Option<Self> {
         use Change::{
             Begin, Contradict, CutOff, Decline, Doubt, Inherit, InheritError, Raise, Refuse,
-            Reopen, Return, SettleAsDone, SettleAsNotDone, TryAgain, Undo,
+            Relapse, Reopen, Return, SettleAsDone, SettleAsNotDone, TryAgain, Undo,
         };
         use Doubted::{Contradicted, Open, Raised, Unanswered};
         use EffectState::{Done, InDoubt, NotBegun, NotDone, Running, Undone};
@@ -54,6 +56,7 @@ impl EffectState {
         Some(match (self, change) {
             (NotBegun | Done, Begin) => Running,
             (NotBegun, Refuse) => NotDone,
+            (NotBegun, Relapse) => InDoubt(Unanswered),
             (NotBegun, Inherit) => Done,
             (NotBegun, InheritError) => InDoubt(Raised),
 

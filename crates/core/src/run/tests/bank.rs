@@ -135,6 +135,7 @@ impl Bank {
             Change::Begin
             | Change::Reopen
             | Change::Refuse
+            | Change::Relapse
             | Change::Inherit
             | Change::InheritError => false,
         };
