@@ -1,4 +1,4 @@
-"""The usual styles of the frameworks do the same without Crane, undisturbed, and replayed, and get no warning."""
+"""The usual styles of the frameworks do the same without Crane, undisturbed, and replayed, and get no false warning."""
 
 import pytest
 
@@ -32,12 +32,14 @@ EFFECTS = {
     "langgraph_agent.injected": ["read", "refund in chat after 4"],
     "langgraph_agent.fan_out": ["publish"],
 }
+RESTARTED = {f"langgraph_agent.{name}" for name in ("interrupted", "asked_twice", "resumed_by_id")}
+"""These call `interrupt` in an at-most-once step, which LangGraph then runs again from its beginning."""
 
 
 @pytest.mark.parametrize("name", EFFECTS)
 @pytest.mark.short_with(way=["replayed"])
 def test_does_same_as_without_crane(way: Way, name: str):
-    way.check(name, EFFECTS[name])
+    way.check(name, EFFECTS[name], warns="repeated_effect" if name in RESTARTED else "")
 
 
 def test_result_that_does_not_fit_its_annotation_reaches_model(way: Way):
