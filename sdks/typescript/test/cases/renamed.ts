@@ -1,5 +1,6 @@
 // The twin of sdks/tests/workflows/apps/renamed.py.
 
+import assert from 'node:assert/strict'
 import { setImmediate as turn } from 'node:timers/promises'
 import { current, step } from 'crane-runtime'
 import { z } from 'zod'
@@ -20,12 +21,14 @@ const pay = step(
   { idempotent: false },
 )
 
-const transfer = step('transfer', async (_claim: number) => {
+const transfer = step('transfer', async (claim: number) => {
+  assert.equal(claim, 7)
   write('transfer', current().reference.length)
   return 'transferred'
 })
 
-const transferLater = step('transfer_later', async (_claim: number) => {
+const transferLater = step('transfer_later', async (claim: number) => {
+  assert.equal(claim, 7)
   await turn()
   write('transfer', current().reference.length)
   return 'transferred'

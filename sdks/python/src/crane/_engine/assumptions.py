@@ -20,11 +20,11 @@ _PROBLEM_CHARACTERS = 1000
 def name_type(attempt: "Attempt", call: Call) -> None:
     """Has the type of a call's result sent with the next entry, once for each target."""
     form, outbox = call.form, attempt.outbox
-    if form.target in outbox.typed or not attempt.has_drops or replay_worker.is_active():
+    if form.target in outbox.types.named or not attempt.has_drops or replay_worker.is_active():
         return
     if schema := call.returns.schema():
-        outbox.typed.add(form.target)
-        outbox.result_types.append(encode({"target": form.target, "tool": not form.is_local, "schema": schema}))
+        outbox.types.named.add(form.target)
+        outbox.types.unsent.append(encode({"target": form.target, "tool": not form.is_local, "schema": schema}))
 
 
 def check(attempt: "Attempt", call: Call) -> None:
@@ -33,5 +33,5 @@ def check(attempt: "Attempt", call: Call) -> None:
         # In a function's context, a validator that reads the clock would wait for the lock.
         problem = contextvars.Context().run(call.returns.misfit, encode(assumed["output"]))
         checked = present(id=call.id, seq=assumed["seq"], problem=problem and problem[:_PROBLEM_CHARACTERS])
-        attempt.outbox.checked.append(encode(checked))
+        attempt.outbox.types.checked.append(encode(checked))
         attempt.push()

@@ -200,8 +200,6 @@ class Form:
         self.question = Question(given.pop("approve"), self.what) if isinstance(given.get("approve"), Approve) else None
         if callable(given.get("approve")):
             raise TypeError(f"invalid approve of {self.what}; use True, or crane.Approve(when=FUNCTION)")
-        self.is_protected = self.is_once or self.needs_approval or self.transaction is not None
-        """Whether it must not run without a record."""
         self.may_wait = self.is_wait or self.needs_approval or kind == "workflow"
         self.timeout = seconds(given["timeout"]) if self.is_local and "timeout" in given else None
         if self.name is not None and not isinstance(cast(object, self.name), str):
@@ -226,6 +224,11 @@ class Form:
         is_fixed = not (self.undo or self.shows_input or self.names_call_id)
         self.input_head = self.members(b"input", b"", {}) if is_fixed else None
         """The members of a call up to its input, unless they or the input depend on more than the given arguments."""
+
+    @property
+    def is_protected(self) -> bool:
+        """Whether it must not run without a record."""
+        return self.is_once or self.needs_approval or self.transaction is not None
 
     @property
     def is_child(self) -> bool:

@@ -66,6 +66,19 @@ class Entry:
     """When its last try was sent, on the clock of the lease."""
 
 
+class TypeReports:
+    """What the node has yet to learn for the check of assumed results."""
+
+    __slots__ = ("checked", "named", "unsent")
+
+    def __init__(self) -> None:
+        self.unsent: list[bytes] = []
+        """The member `result_types`."""
+        self.named: set[str] = set()
+        """The targets whose types are or were unsent."""
+        self.checked: list[bytes] = []
+
+
 class Outbox:
     """Collects the next entry of one task. `n` is the number of the last one."""
 
@@ -76,10 +89,7 @@ class Outbox:
         self.values: list[bytes] = []
         self.remembered: list[bytes] = []
         """Values of the SDK's own, which are stored with the next call."""
-        self.result_types: list[bytes] = []
-        self.typed: set[str] = set()
-        """The targets whose `result_types` are or were in the outbox."""
-        self.checked: list[bytes] = []
+        self.types = TypeReports()
         self.cancels: dict[str, None] = {}
         self.drops: dict[str, None] = {}
         self.referenced: dict[str, None] = {}
@@ -121,7 +131,7 @@ class Outbox:
         """Whether an entry would have nothing to say or to ask."""
         if self.results or self.values or self.cancels or self.suspends or self.wants_news or self.notes:
             return False
-        if self.drops or self.checked or (self.warnings and self.warnings.waiting):
+        if self.drops or self.types.checked or (self.warnings and self.warnings.waiting):
             return False
         if self.gate and self.gate.is_owed and not self.calls and self.gate.is_blocked:
             return False
@@ -140,7 +150,7 @@ class Outbox:
             return self._take_any(is_reading, overdue)
         if len(calls) != 1 or len(results) > 1:
             return self._take_any(is_reading, overdue)
-        if self.result_types or self.checked:
+        if self.types.unsent or self.types.checked:
             return self._take_any(is_reading, overdue)
         # The usual entry has one call, the result before it, and nothing for the guard.
         (call,) = calls
@@ -190,12 +200,12 @@ class Outbox:
             parts.append(b'"overdue":' + encode(overdue))
         if self.warnings and self.warnings.waiting:
             parts.append(b'"warnings":' + self.warnings.take())
-        if self.result_types:
-            parts.append(b'"result_types":[%b]' % b",".join(self.result_types))
-            self.result_types = []
-        if self.checked:
-            parts.append(b'"checked":[%b]' % b",".join(self.checked))
-            self.checked = []
+        if self.types.unsent:
+            parts.append(b'"result_types":[%b]' % b",".join(self.types.unsent))
+            self.types.unsent = []
+        if self.types.checked:
+            parts.append(b'"checked":[%b]' % b",".join(self.types.checked))
+            self.types.checked = []
         if self.notes and not is_reading:
             self._fill_with_notes(entry, parts)
         elif not is_reading:
