@@ -36,6 +36,9 @@ def test_drops_wait_for_the_last_node() -> None:
         node.api("PUT", "/tools/order", {"workflow": {}})
         # An earlier node leaves this column 0.
         database.sql("UPDATE crane.nodes SET feature_level = 0")
+        # The node has asked when it started, and keeps that answer for a moment.
+        sessions = (f"early-{number}" for number in range(1_000))
+        eventually(lambda: try_drops(node, next(sessions)), holds=lambda found: not found[0])
         is_offered, refusals, status, is_dropped = try_drops(node, "early")
         assert (is_offered, status, is_dropped) == (False, 422, False)
         assert [refusal.endswith("finish the upgrade first") for refusal in refusals] == [True, True]

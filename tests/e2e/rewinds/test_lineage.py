@@ -50,6 +50,8 @@ def test_whole_hashes_and_stated_causes_wait_for_the_last_node():
 
         # An earlier node leaves this column 0.
         database.sql("UPDATE crane.nodes SET feature_level = 0")
+        # The node has asked when it started, and keeps that answer for a moment.
+        eventually(lambda: "cause" not in accepts())
         assert [response.status for response in reuse("early")] == [201, 200, 200]
         assert "cause" not in accepts()
 
