@@ -40,6 +40,7 @@ mod undos_in_doubt;
 mod validated;
 mod views;
 mod warnings;
+mod writes;
 
 use super::*;
 use crate::Address;
