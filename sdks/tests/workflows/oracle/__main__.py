@@ -2,24 +2,21 @@
 
 import argparse
 import sys
-import tempfile
 from collections import defaultdict
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import ExitStack, closing
-from pathlib import Path
 
 from workflows.oracle.comparison import Comparison
 from workflows.oracle.controls import RULES
 from workflows.oracle.generator import draw
 from workflows.oracle.ledger import search as ledger
-from workflows.oracle.node_clock import NodeClock
+from workflows.oracle.node_clock import open_site
 from workflows.oracle.plain import Plain
 from workflows.oracle.programs import Node, size
 from workflows.oracle.report import finding_text
 from workflows.oracle.shrinker import shrink
 from workflows.oracle.stage import MODES
 from workflows.oracle.trial import Finding
-from workflows.sites import Site
 
 LANGUAGES = ("python", "typescript")
 _BATCH = 500
@@ -69,19 +66,6 @@ def report(comparison: Comparison, language: str, found: dict[int, Finding], shr
             print(finding_text(finding))
 
 
-def open_site(language: str, stack: ExitStack) -> tuple[Site, NodeClock]:
-    folder = Path(stack.enter_context(tempfile.TemporaryDirectory(prefix="crane-oracle-")))
-    clock = NodeClock(folder / "node", stack)
-    return stack.enter_context(closing(Site(language, folder, clock.server))), clock
-
-
-def check_ledger(language: str, seeds: range, modes: list[str], without: str, shrinks: bool) -> bool:
-    """Whether no program of a language pays twice unnoticed."""
-    with ExitStack() as stack:
-        site, clock = open_site(language, stack)
-        return all([ledger.check(site, clock, seeds, mode, without, shrinks) for mode in modes])
-
-
 def check(language: str, seeds: range, modes: list[str], without: str, shrinks: bool) -> bool:
     """Whether all programs of a language agree."""
     with ExitStack() as stack:
@@ -104,16 +88,24 @@ def main() -> int:
     parser.add_argument("--language", choices=LANGUAGES, action="append", help="only this one")
     parser.add_argument("--mode", choices=MODES, action="append", help="only this one")
     parser.add_argument("--ledger", action="store_true", help="let the programs pay, and look for second payments")
+    parser.add_argument(
+        "--also-ledger", type=int, default=0, metavar="N", help="then do that briefly: N replayed programs"
+    )
     rules = RULES | ledger.CONTROLS
     parser.add_argument("--without", choices=rules, default="", help="switch this rule off, to see the oracle object")
     parser.add_argument("--no-shrink", action="store_true", help="print the programs as they were found")
     given = parser.parse_args()
     if given.without in ledger.CONTROLS and not given.ledger:
         parser.error(f"--without {given.without} needs --ledger")
-    judge, all_modes = (check_ledger, ledger.MODES) if given.ledger else (check, MODES)
-    seeds, modes = range(given.seed, given.seed + given.programs), given.mode or list(all_modes)
-    languages = given.language or LANGUAGES
-    agrees = [judge(language, seeds, modes, given.without, not given.no_shrink) for language in languages]
+    if given.ledger and "killed" in (given.mode or ()):
+        parser.error("--ledger has no mode killed, since its deployments kill the worker in the other two")
+    languages, shrinks = given.language or LANGUAGES, not given.no_shrink
+    seeds = range(given.seed, given.seed + given.programs)
+    if given.ledger:
+        return 0 if ledger.check(languages, seeds, given.mode or ledger.MODES, given.without, shrinks) else 1
+    agrees = [check(language, seeds, given.mode or list(MODES), given.without, shrinks) for language in languages]
+    if paying := range(given.seed, given.seed + given.also_ledger):
+        agrees.append(ledger.check(languages, paying, ["replayed"], given.without, shrinks))
     return 0 if all(agrees) else 1
 
 

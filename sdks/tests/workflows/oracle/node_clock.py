@@ -1,7 +1,8 @@
 """Lets the `timeout` of a call run out. A node skips only timers, so its time of day has to jump instead."""
 
 import os
-from contextlib import ExitStack
+import tempfile
+from contextlib import ExitStack, closing
 from pathlib import Path
 from unittest.mock import patch
 
@@ -9,7 +10,7 @@ from kit import eventually
 from kit.clock import Clock
 
 import crane
-from workflows.sites import ask
+from workflows.sites import Site, ask
 
 JUMP_SECONDS = 150
 """A node follows a jump of over a minute at once. A worker's lease and an undo's wait are twice as long."""
@@ -36,3 +37,10 @@ class NodeClock:
         self._ahead += JUMP_SECONDS
         self._clock.set(self._ahead)
         eventually(lambda: ask(url, "GET", path)[1]["status"] == "completed")
+
+
+def open_site(language: str, stack: ExitStack) -> tuple[Site, NodeClock]:
+    """A site on a node of its own, which `stack` ends."""
+    folder = Path(stack.enter_context(tempfile.TemporaryDirectory(prefix="crane-oracle-")))
+    clock = NodeClock(folder / "node", stack)
+    return stack.enter_context(closing(Site(language, folder, clock.server))), clock

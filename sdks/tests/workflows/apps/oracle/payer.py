@@ -5,7 +5,10 @@ import itertools
 import json
 import sys
 import uuid
-from collections import Counter
+from collections import Counter, defaultdict
+from collections.abc import Generator
+from contextlib import contextmanager
+from dataclasses import dataclass
 from functools import partial
 from pathlib import Path
 from typing import Any
@@ -50,7 +53,8 @@ async def search(trial: int, claim: str) -> str | None:
 
 @crane.step(name=f"{FLOW}_refund")
 async def refund(trial: int, claim: str) -> None:
-    report(trial, "refund", crane.current().run_id, claim, {"reference": crane.current().reference})
+    ctx = crane.current()
+    report(trial, "refund", ctx.run_id, claim, {"key": ctx.key, "reference": ctx.reference})
 
 
 @crane.step
@@ -74,13 +78,48 @@ def payment_step(safeguards: tuple[str, ...]) -> Any:
     async def pay(trial: int, claim: str) -> str:
         # Crane notices that a step reads its reference.
         reference = "" if safeguard == "none" else crane.current().reference
-        return result_of(await ask_oracle(trial, "pay", claim, safeguard=safeguard, reference=reference))
+        request = {"key": crane.current().key, "safeguard": safeguard, "reference": reference}
+        return result_of(await ask_oracle(trial, "pay", claim, **request))
 
     options = {} if settings["without"] == "safeguards" else OPTIONS[safeguard]
     return crane.step(name="_".join(["pay", *safeguards]), **options)(pay)
 
 
 PAYMENTS = {pair: payment_step(pair) for pair in itertools.product(OPTIONS, repeat=2)}
+
+
+class Made:
+    """A call as its function sees it: it is `open`, was `read`, or is `over` without a result."""
+
+    def __init__(self) -> None:
+        self.state = "open"
+
+    @contextmanager
+    def reading(self) -> Generator[None]:
+        try:
+            yield
+        except BaseException:
+            self.state = "over"
+            raise
+        self.state = "read"
+
+
+@dataclass(frozen=True, eq=False)
+class Started:
+    """A handle that notes what the interpreter does with it."""
+
+    handle: Any
+    made: Made
+    is_shielded: bool = False
+
+    def result(self) -> Any:
+        with self.made.reading():
+            return self.handle.result()
+
+    def cancel(self) -> None:
+        if not self.is_shielded and self.made.state == "open":
+            self.made.state = "over"
+        self.handle.cancel()
 
 
 class PayingWorld:
@@ -93,8 +132,7 @@ class PayingWorld:
         self._blocks = blocks
         self._runs: dict[str, Any] = {}
         self._counts = Counter[str]()
-        self._kept: dict[str, str] = {}
-        """The claims with a call that is `open` and was not dropped, or whose result the function has `read`."""
+        self._made = defaultdict[str, list[Made]](list)
 
     def note(self, kind: str, place: str, content: object) -> None:
         """The ledger is the judge, and outcomes do not matter."""
@@ -110,30 +148,23 @@ class PayingWorld:
             return None
         if node["op"] == "result":
             return await self._outcome(self._runs[node["name"]].result())
-        is_first = self._announce(node, claim)
+        made = self._announce(node, claim)
         target, arguments, options = self._request(node, scope)
         call = target if node["op"] in ("sleep", "signal") else partial(self._ctx.call, target)
-        try:
-            value = await self._outcome(call(*arguments, **options))
-        except BaseException:
-            if is_first:
-                del self._kept[claim]
-            raise
-        self._kept[claim] = "read"
-        return value
+        with made.reading():
+            return await self._outcome(call(*arguments, **options))
 
-    def start(self, node: Node, scope: Scope) -> Any:
-        self._announce(node, claim := self._claim(scope.place(node)))
-        # The interpreter reads and cancels the handle unseen, so any later call may be wanted.
-        self._kept[claim] = "read"
+    def start(self, node: Node, scope: Scope) -> Started:
+        made = self._announce(node, self._claim(scope.place(node)))
         target, arguments, options = self._request(node, scope)
-        return self._ctx.start(target, *arguments, **options)
+        return Started(self._ctx.start(target, *arguments, **options), made)
 
-    async def first(self, handles: list[Any]) -> Any:
-        return self._ctx.first(handles)
+    async def first(self, handles: list[Started]) -> Started:
+        winner = self._ctx.first([one.handle for one in handles])
+        return next(one for one in handles if one.handle is winner)
 
-    def shield(self, handle: Any) -> Any:
-        return self._ctx.shield(handle)
+    def shield(self, handle: Started) -> Started:
+        return Started(self._ctx.shield(handle.handle), handle.made, is_shielded=True)
 
     def _claim(self, place: str) -> str:
         return f"{self._function}/{place}"
@@ -147,12 +178,13 @@ class PayingWorld:
             report(self._trial, kind, self._ctx.run_id, claim, {"name": name, **content})
         return name
 
-    def _announce(self, node: Node, claim: str) -> bool:
-        """Reports a call, with what the function has kept of an equal one. Returns whether that is nothing."""
-        earlier = self._kept.get(claim, "")
-        self._report("call", claim, op=node["op"], ticks=node.get("ticks", 0), signal=node.get("name"), earlier=earlier)
-        self._kept.setdefault(claim, "open")
-        return not earlier
+    def _announce(self, node: Node, claim: str) -> Made:
+        """Reports a call, with what has become of the equal ones."""
+        states = [one.state for one in self._made[claim]]
+        equal = {"number": len(states) + 1, "kept": len(states) - states.count("over"), "is_running": "open" in states}
+        self._report("call", claim, op=node["op"], ticks=node.get("ticks", 0), key=self._ctx.key, **equal)
+        self._made[claim].append(made := Made())
+        return made
 
     async def _outcome(self, returned: Any) -> Any:
         return returned if self._blocks else await returned

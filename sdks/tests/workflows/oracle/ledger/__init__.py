@@ -10,5 +10,6 @@ such calls pay: the places of the calls around them and their own, such as `0/3/
 
 There is no plain run to compare with. A *trial* ends bodies and timers in the order of their ticks, and the *operator*
 carries out the program's events and answers its questions. The *books* have what the bank has done and what people
-have ordered, and they alone judge. No rule of theirs depends on time, so a slow machine cannot cause a fault.
+have ordered, and they alone judge, by matching each second payment with one of the *excuses*.
+No rule of theirs depends on time, so a slow machine cannot cause a fault.
 """

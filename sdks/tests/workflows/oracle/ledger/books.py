@@ -1,30 +1,19 @@
-"""What the bank has done in a trial and what people have ordered, and the verdict on that.
+"""What the bank has done in a trial, what the program and people have asked for, and the verdict on that.
 
-A claim is paid twice if the bank pays it while an earlier payment stands, that is, was not refunded. That is a fault
-unless a run has the warning `repeated_effect`, or the claim has an *excuse* by then:
-
-* A person has ordered the repeat, or has given a wrong answer.
-* The program has asked for both payments: it had read the first result, or has made both calls side by side.
-* A request for it came from code without a safeguard.
+A *second payment* is one that the bank makes while an earlier one of the claim stands, that is, was not refunded. Each
+is a fault unless it has an excuse of its own, which was given before it or is a warning about it.
 
 It is also a fault to refund a claim that is not paid, if its step has a look-up and no person has claimed that it is.
 """
 
+from collections import Counter
+from collections.abc import Iterator, Sequence
 from dataclasses import dataclass, field
 
+from workflows.oracle.ledger.excuses import AT_MOST_ONCE, Excuse, Payment, Reason, Warned, assign, is_within
 from workflows.oracle.programs import Node
 
-RECONCILING = ("search", "ask")
-
-
-@dataclass(frozen=True)
-class Payment:
-    """One transfer of money. `safeguard` is that of the code which has sent it."""
-
-    claim: str
-    run: str
-    safeguard: str
-    reference: str
+_OF_RETRIES = (Reason.RETRY_NAMED, Reason.RETRIED)
 
 
 @dataclass(frozen=True)
@@ -33,29 +22,46 @@ class Fault:
 
     kind: str
     claim: str
+    call: str
+
+
+@dataclass(frozen=True)
+class Verdict:
+    """The faults, and the other second payments by their excuses."""
+
+    faults: list[Fault]
+    excused: Counter[Reason]
+
+
+@dataclass(frozen=True)
+class _Second:
+    payment: Payment
+    beside: tuple[Payment, ...]
+    excuses: tuple[Excuse, ...]
+    """Those that had been given by then, and fit."""
+    last_event: str
+
+    def fault(self) -> Fault:
+        earlier = self.beside[-1]
+        where = " in a workflow" if earlier.claim.count("/") > 1 else ""
+        when = f" after `{self.last_event}`" if self.last_event else ""
+        return Fault(f"a payment with `{earlier.safeguard}`{where} is repeated{when}", earlier.claim, self.payment.call)
 
 
 @dataclass
 class Account:
-    """What the bank knows of one claim."""
+    """What is known of one claim."""
 
     requests: int = 0
     searches: int = 0
     standing: list[Payment] = field(default_factory=list[Payment])
+    seconds: list[_Second] = field(default_factory=list[_Second])
+    calls: dict[str, str] = field(default_factory=dict[str, str])
+    """The calls that have asked to pay, in the order of their first requests, each with its function."""
+    unsettled: set[str] = field(default_factory=set[str])
+    """Those of them that are running or may hide an effect."""
     last_event: str = ""
     """The latest event of the program since the latest payment."""
-
-
-def _kind_of_repeat(account: Account) -> str:
-    earlier = account.standing[-1]
-    where = " in a workflow" if earlier.claim.count("/") > 1 else ""
-    when = f" after `{account.last_event}`" if account.last_event else ""
-    return f"a payment with `{earlier.safeguard}`{where} is repeated{when}"
-
-
-def is_within(claim: str, call: str) -> bool:
-    """Whether a claim is that of a call, or of one inside it. All claims are within the empty text."""
-    return not call or f"{claim}/".startswith(f"{call}/")
 
 
 class Books:
@@ -63,36 +69,55 @@ class Books:
 
     def __init__(self) -> None:
         self.accounts: dict[str, Account] = {}
-        self.second_payments = 0
-        """Also those with an excuse or a warning."""
         self._keys: set[str] = set()
         """The references that the bank takes as idempotency keys, also from later code."""
         self._served: set[str] = set()
         """The references of all payments and refunds."""
-        self._may_repeat: set[str] = set()
-        self._may_refund: set[str] = set()
-        self._forks: list[set[str]] = []
-        """For each fork, the claims that its guard has had to see."""
-        self._repeats: list[Fault] = []
+        self._excuses: list[Excuse] = []
+        self._written_off: set[Payment] = set()
+        """The payments that Crane was told to disregard."""
+        self._wanted = Counter[tuple[str, str]]()
+        """For each function and claim, the calls that were excused because it had kept an earlier one."""
+        self._may_refund = Counter[str]()
         self._refunds: list[Fault] = []
 
     def account(self, claim: str) -> Account:
         return self.accounts.setdefault(claim, Account())
 
+    def standing(self, within: str = "") -> list[Payment]:
+        return [one for claim, account in self.accounts.items() if is_within(claim, within) for one in account.standing]
+
+    def acknowledged(self, within: str = "") -> list[Payment]:
+        """The payments that stand, and that Crane has to take into account."""
+        return [payment for payment in self.standing(within) if payment not in self._written_off]
+
+    def is_paid(self, claim: str, reference: str | None) -> bool:
+        """Whether the payment of the call with this reference stands."""
+        return any(payment.reference in (reference, "") for payment in self.account(claim).standing)
+
+    @property
+    def second_payments(self) -> int:
+        """Also those with an excuse."""
+        return sum(len(account.seconds) for account in self.accounts.values())
+
+    # The bank.
+
     def request(self, step: Node, payment: Payment) -> str:
         """Takes a request to pay. Returns what becomes of its answer: `finish`, `lose` or `decline`."""
         account = self.account(payment.claim)
         account.requests += 1
+        account.calls[payment.call] = payment.function
+        account.unsettled.add(payment.call)
         is_lost = account.requests <= step["unheard"] + step["lost"]
         if payment.safeguard == "reference":
             self._keys.add(payment.reference)
         is_known = payment.reference in self._keys & self._served
         is_declined = step["fails"] and not is_lost and not is_known
-        if account.requests > step["unheard"] and not is_declined and not is_known:
+        pays = account.requests > step["unheard"] and not is_declined and not is_known
+        if not (pays and account.standing):
+            self._spend_order(payment.claim)
+        if pays:
             self._book(account, payment)
-        # Crane makes further attempts of such a call, also under later code.
-        if payment.safeguard == "none":
-            self.allow_repeat(payment.claim)
         return "lose" if is_lost else "decline" if is_declined else "finish"
 
     def search(self, step: Node, claim: str, reference: str) -> str:
@@ -101,53 +126,128 @@ class Books:
         account.searches += 1
         if account.searches <= step["search_down"]:
             return "lose"
+        for payment in account.standing:
+            if payment.reference in (reference, ""):
+                self.settle(claim, payment.call)
         return "finish" if self.is_paid(claim, reference) else "nothing"
 
-    def refund(self, step: Node, claim: str, reference: str) -> None:
-        """Takes a claim's latest payment back, once for each reference of the undo."""
+    def refund(self, step: Node, claim: str, call: str, reference: str) -> None:
+        """Takes a call's payment back, or else the claim's latest, once for each reference of the undo."""
         if reference in self._served:
             return
         self._served.add(reference)
         if standing := self.account(claim).standing:
-            standing.pop()
-        elif set(step["safeguards"]) == {"search"} and not any(is_within(claim, one) for one in self._may_refund):
-            self._refunds.append(Fault("a claim with a look-up is refunded, but is not paid", claim))
+            standing.remove(([payment for payment in standing if payment.call == call] or standing)[-1])
+            self._excuses += [Excuse(Reason.REPLACES, claim)] * bool(standing)
+        elif self._may_refund[claim]:
+            self._may_refund[claim] -= 1
+        elif set(step["safeguards"]) == {"search"}:
+            self._refunds.append(Fault("a claim with a look-up is refunded, but is not paid", claim, call))
 
-    def is_paid(self, claim: str, reference: str | None) -> bool:
-        """Whether the payment of the call with this reference stands."""
-        return any(payment.reference in (reference, "") for payment in self.account(claim).standing)
+    # The program.
 
-    def allow_repeat(self, call: str) -> None:
-        """Excuses later payments of the claims within a call."""
-        self._may_repeat.add(call)
+    def settle(self, claim: str, call: str) -> None:
+        """Notes that Crane has learned the outcome of a call."""
+        self.account(claim).unsettled.discard(call)
 
-    def allow_refund(self, call: str) -> None:
-        """Excuses later refunds of the claims within a call."""
-        self._may_refund.add(call)
+    def step_called_again(self, function: str, claim: str, number: int, kept: int) -> None:
+        """A function makes its `number`th equal call, and has `kept` so many, which it has not dropped or seen fail."""
+        account = self.account(claim)
+        begun = {call for call, caller in account.calls.items() if caller == function}
+        # A replay makes a call again that has begun long ago.
+        if len(begun) < number and not begun & account.unsettled and self._wants_more(function, claim, kept):
+            self.excuse(Excuse(Reason.KEPT, claim, by=function))
+
+    def workflow_called_again(self, function: str, call: str, kept: int, is_running: bool) -> None:
+        """The same for a workflow. If an equal call `is_running`, that may pay what it has not paid so far."""
+        paid = self.acknowledged(call)
+        if self._wants_more(function, call, kept):
+            reason = Reason.KEPT
+        elif all(payment.safeguard not in AT_MOST_ONCE for payment in paid):
+            reason = Reason.NOTHING_INSIDE
+        else:
+            return
+        for within in {call} if is_running else {payment.claim for payment in paid}:
+            self.excuse(Excuse(reason, within, is_for_new_function=True))
+
+    # People.
+
+    def excuse(self, excuse: Excuse) -> None:
+        """Allows one later payment."""
+        self._excuses.append(excuse)
+
+    def write_off(self, payment: Payment, reason: Reason) -> None:
+        """A person has Crane go on as if a payment had not been made."""
+        if payment not in self._written_off:
+            self._written_off.add(payment)
+            self.excuse(Excuse(reason, payment.claim))
+
+    def allow_refund(self, claim: str) -> None:
+        """Allows one later refund of a claim that is not paid."""
+        self._may_refund[claim] += 1
 
     def note_event(self, op: str) -> None:
         """Only tells the kinds of faults apart."""
         for account in self.accounts.values():
             account.last_event = op
 
-    def note_fork(self, guarded: set[str]) -> None:
-        """A fork is an order to make the calls that its source has yet to make, and those that its guard cannot see."""
-        self._forks.append(guarded)
+    def verdict(self, warnings: Sequence[Warned] = ()) -> Verdict:
+        verdict = Verdict([], Counter())
+        for claim, account in self.accounts.items():
+            warned = {_excuse_of(one, claim): one for one in warnings if one.claim and is_within(claim, one.claim)}
+            calls = list(account.calls)
+            excuses = assign([*one.excuses, *_warnings_about(one, warned, calls)] for one in account.seconds)
+            verdict.excused.update(excuse.reason for excuse in excuses if excuse)
+            verdict.faults.extend(one.fault() for one, it in zip(account.seconds, excuses, strict=True) if not it)
+        verdict.faults.extend(self._refunds)
+        return verdict
 
-    def standing(self) -> list[Payment]:
-        return [payment for account in self.accounts.values() for payment in account.standing]
+    def _wants_more(self, function: str, claim: str, kept: int) -> bool:
+        """Each call that a function keeps is a reason for one more."""
+        wants_more = self._wanted[function, claim] < kept
+        self._wanted[function, claim] += wants_more
+        return wants_more
 
-    def verdict(self, is_warned: bool) -> Fault | None:
-        """The first fault. `is_warned` says whether a run of the trial has the warning `repeated_effect`."""
-        return next(iter([*([] if is_warned else self._repeats), *self._refunds]), None)
+    def _spend_order(self, claim: str) -> None:
+        """A retry's order is also used up by a repeat that turns out to be harmless."""
+        orders = (excuse for excuse in self._excuses if excuse.within == claim and excuse.reason in _OF_RETRIES)
+        if order := next(orders, None):
+            self._excuses.remove(order)
 
     def _book(self, account: Account, payment: Payment) -> None:
-        claim = payment.claim
-        if account.standing:
-            self.second_payments += 1
-            is_ordered = any(is_within(claim, call) for call in self._may_repeat)
-            if not is_ordered and all(claim in guarded for guarded in self._forks):
-                self._repeats.append(Fault(_kind_of_repeat(account), claim))
+        beside = tuple(account.standing)
+        if payment.safeguard == "none" and any(
+            it.call == payment.call and it.safeguard == "reference" for it in beside
+        ):
+            # A deployment has taken the key from a further attempt.
+            self.excuse(Excuse(Reason.UNPROTECTED, payment.claim))
+        if beside:
+            fitting = tuple(excuse for excuse in self._excuses if excuse.fits(payment, beside))
+            account.seconds.append(_Second(payment, beside, fitting, account.last_event))
+        if payment.safeguard == "none":
+            self.excuse(Excuse(Reason.UNPROTECTED, payment.claim))
         account.last_event = ""
         account.standing.append(payment)
         self._served.add(payment.reference)
+
+
+def _excuse_of(warning: Warned, claim: str) -> Excuse:
+    is_around = warning.claim != claim
+    return Excuse(Reason.AROUND_WARNED if is_around else warning.reason, warning.claim, is_for_new_function=is_around)
+
+
+def _warnings_about(second: _Second, warned: dict[Excuse, Warned], calls: list[str]) -> Iterator[Excuse]:
+    """`calls` are those of the claim, in the order in which they began."""
+    call, others = second.payment.call, [payment.call for payment in second.beside]
+    for excuse, warning in warned.items():
+        if excuse.reason == Reason.AROUND_WARNED:
+            is_about = excuse.fits(second.payment, second.beside)
+        elif excuse.reason != Reason.CALL_WARNED:
+            is_about = warning.call in others
+        elif warning.call == call:
+            is_about = call not in others
+        else:
+            # The call with the warning may be the first to pay, and the one that it repeats the second.
+            is_about = warning.call in others and call not in others and calls.index(call) < calls.index(warning.call)
+        if is_about and second.payment.run in warning.runs:
+            yield excuse

@@ -1,12 +1,14 @@
-"""The person who cancels, retries, forks, undoes and answers. What they order is written into the books."""
+"""The person who cancels, retries, forks, undoes and answers. Each order that the node accepts goes into the books."""
 
-import json
 import re
+from collections import Counter
 from collections.abc import Callable
 from typing import Any
 from urllib.parse import quote
 
-from workflows.oracle.ledger.books import RECONCILING, Books, Payment
+from workflows.oracle.ledger.books import Books
+from workflows.oracle.ledger.excuses import AT_MOST_ONCE, Excuse, Payment, Reason
+from workflows.oracle.ledger.journals import call_of, claim_in, get, top_of
 from workflows.oracle.programs import Node, walk
 from workflows.oracle.stage import Stage
 
@@ -19,18 +21,14 @@ def node_of(program: Node, claim: str) -> Node:
     return next(node for node in walk(program) if node["id"] == number)
 
 
-def claim_in(arguments: object) -> str:
-    """The claim in the arguments of a call. Without one, it is the empty text, which stands for all claims."""
-    found = re.search(r'"claim": "([^"]*)"', json.dumps(arguments))
-    return found[1] if found else ""
-
-
 class Operator:
     """Acts on the runs of one trial. The node may refuse anything, which is no fault."""
 
     def __init__(self, stage: Stage, program: Node, books: Books, log: Callable[[str], None]) -> None:
         self.runs: list[str] = []
         """The program's own run, and then the others as they become known."""
+        self.done = Counter[str]()
+        """The requests that the node has accepted, and those that a guard has refused."""
         self._stage = stage
         self._program = program
         self._books = books
@@ -41,14 +39,18 @@ class Operator:
         root = self.runs[0]
         if event["op"] == "cancel":
             self._send("cancels", root, "", method="DELETE")
+        elif event["op"] == "settle":
+            for run in self.runs[::-1]:
+                state = get(self._stage, f"/runs/{run}?view=summary")
+                for step in [*state.get("unknown_outcomes", ()), *state.get("possible_effects", ())]:
+                    self._settle(run, step, has_ended=True)
         elif event["op"] == "fork":
             self._fork(root, event)
         else:
-            act = {"retry": self._retry, "undo": self._undo, "settle": self._settle_ended}[event["op"]]
             for run in self.runs[::-1]:
-                state = self._get(f"/runs/{run}")
+                state = get(self._stage, f"/runs/{run}?view=summary")
                 if state["status"] in ("failed", "cancelled") and (run == root or state.get("unknown_outcomes")):
-                    act(run, event)
+                    (self._retry if event["op"] == "retry" else self._undo)(run, event)
 
     def answer(self, wait: dict[str, Any]) -> None:
         """Answers an open wait."""
@@ -57,100 +59,123 @@ class Operator:
             case "signal":
                 self._stage.request("POST", f"/runs/{run}/signals/{quote(wait['text'], safe='')}", "go")
             case "approval":
-                self._send(f"approves {wait['step']}", run, f"/steps/{step}/approve", {})
+                self._send("approvals", run, f"/steps/{step}/approve", {}, about=wait["step"])
             case "outcome":
                 self._settle(run, wait["step"])
             case _:
-                answer = self._program["held"]
-                if answer == "repeat":
-                    self._books.allow_repeat(claim_in(wait["divergence"]["call"]))
-                for word in dict.fromkeys([answer, "fail"]):
-                    if self._send(f"answers a hold with {word}", run, f"/steps/{step}/answer", word) is None:
-                        break
+                self._answer_hold(run, step, claim_in(wait["divergence"].get("call")))
 
-    def _settle(self, run: str, step: str) -> None:
-        path = f"/steps/{quote(step, safe='')}"
-        call = self._get(f"/runs/{run}{path}")
-        claim = claim_in(call.get("tool_input"))
+    def _answer_hold(self, run: str, step: str, call: str) -> None:
+        for word in dict.fromkeys([self._program["held"], "fail"]):
+            if self._send("answers to holds", run, f"/steps/{step}/answer", word, about=f"{word} {call}") is not None:
+                continue
+            if word == "repeat" and call:
+                # A step is also held for the doubt of another claim, and then repeats nothing.
+                is_step = node_of(self._program, call)["op"] == "step"
+                if not is_step or self._books.account(call).requests:
+                    self._books.excuse(Excuse(Reason.HOLD_ANSWERED, call, is_for_new_function=not is_step))
+            return
+
+    def _settle(self, run: str, step: str, has_ended: bool = False) -> None:
+        call, name = call_of(self._stage, run, step), f"{run}/{step}"
+        claim = call["claim"]
         answer = node_of(self._program, claim).get("answer", "never") if claim else "never"
         if answer == "never":
             return
-        is_paid = self._books.is_paid(claim, call.get("reference"))
-        outcome = answer if answer != "truth" else "assume" if is_paid else "repeat"
-        if is_paid and outcome != "assume":
-            self._books.allow_repeat(claim)
-        elif not is_paid and outcome == "assume":
-            self._books.allow_refund(claim)
+        paid = self._paid_by(name, claim)
+        outcome = answer if answer != "truth" else "assume" if paid else "fail" if has_ended else "repeat"
         body = {"outcome": outcome} | ({"output": "receipt"} if outcome == "assume" else {})
-        self._send(f"answers for {claim} with {outcome}", run, f"{path}/answer", body)
-
-    def _settle_ended(self, run: str, _: Node) -> None:
-        for step in self._get(f"/runs/{run}").get("unknown_outcomes", ()):
-            self._settle(run, step)
+        path = f"/steps/{quote(step, safe='')}/answer"
+        if self._send("answers to doubts", run, path, body, about=f"{outcome} {claim}") is not None:
+            return
+        if outcome != "repeat":
+            self._books.settle(claim, name)
+        if outcome == "assume" and not paid:
+            self._books.allow_refund(claim)
+        for payment in paid if outcome != "assume" else ():
+            self._books.write_off(payment, Reason.REPEAT_ANSWERED if outcome == "repeat" else Reason.FAIL_ANSWERED)
 
     def _retry(self, run: str, event: Node) -> None:
-        self._allow_new_references()
-        guard = {} if event.get("careless") else _GUARD
-        if steps := self._send("retries", run, "/retry", guard):
-            calls = {step: self._get(f"/runs/{run}/steps/{quote(step, safe='')}") for step in steps}
-            claims = {step: claim_in(call.get("tool_input")) for step, call in calls.items()}
-            paid = [step for step in steps if self._books.is_paid(claims[step], calls[step].get("reference"))]
+        refused = self._send("retries", run, "/retry", {} if event.get("careless") else _GUARD)
+        if refused:
+            claims = {step: call_of(self._stage, run, step)["claim"] for step in refused}
+            paid = [step for step in refused if self._paid_by(f"{run}/{step}", claims[step])]
             assumed = {} if event["insists"] else dict.fromkeys(paid, "receipt")
-            repeated = [step for step in steps if step not in assumed]
-            for step in repeated:
-                self._books.allow_repeat(claims[step])
-            self._send(f"retries, and repeats {repeated}", run, "/retry", {"assume": assumed, "repeat": repeated})
+            repeated = [step for step in refused if step not in assumed]
+            named = {"assume": assumed, "repeat": repeated}
+            if self._send("retries", run, "/retry", named, about=f"repeat {repeated}") is not None:
+                return
+            for step in assumed:
+                self._books.settle(claims[step], f"{run}/{step}")
+            for payment in (one for step in repeated for one in self._paid_within(f"{run}/{step}", claims[step])):
+                self._books.write_off(payment, Reason.RETRY_NAMED)
+        elif refused is not None:
+            return
+        for payment in self._books.acknowledged():
+            if payment.safeguard == "reference":
+                self._books.excuse(Excuse(Reason.RETRIED, payment.claim))
 
     def _undo(self, run: str, event: Node) -> None:
-        if self._send("undoes", run, "/undo", _GUARD) is not None and event["insists"]:
-            self._books.allow_refund("")
-            self._send("undoes anyway", run, "/undo", {"anyway": True})
+        is_refused = self._send("undos", run, "/undo", _GUARD) is not None
+        if is_refused and event["insists"] and self._send("undos", run, "/undo", {"anyway": True}, "anyway") is None:
+            for claim, account in self._books.accounts.items():
+                for _ in account.unsettled:
+                    self._books.allow_refund(claim)
 
     def _fork(self, run: str, event: Node) -> None:
-        calls = self._get(f"/runs/{run}")["execution_log"]
         others = [
             call["id"]
-            for call in calls
+            for call in get(self._stage, f"/runs/{run}")["execution_log"]
             if call["status"] == "completed" and re.search(r"\.(mail|sleep|signal)[^.]*\.\d+$", call["id"])
         ]
         edits: dict[str, object] = {**_GUARD, **({"from": others[0]} if others and event.get("from_step") else {})}
-        is_open = self._get(f"/runs/{run}")["status"] not in ("completed", "failed", "cancelled")
-        guarded = {payment.claim for payment in self._books.standing() if self._is_guarded(payment, is_open)}
-        refused = self._send(f"forks{' from ' + others[0] if 'from' in edits else ''}", run, "/fork", edits)
-        if refused and event["insists"]:
-            for step in refused:
-                call = self._get(f"/runs/{run}/steps/{quote(step, safe='')}")
-                self._books.allow_repeat(claim_in(call.get("tool_input")))
-            refused = self._send(f"forks, and repeats {refused}", run, "/fork", edits | {"repeat": refused})
+        refused = self._send("forks", run, "/fork", edits, about=f"from {others[0]}" if "from" in edits else "")
+        named = refused if refused and event["insists"] else []
+        if named:
+            refused = self._send("forks", run, "/fork", edits | {"repeat": named}, about=f"repeat {named}")
         if refused is None:
-            self._books.note_fork(guarded)
+            self._note_fork(run, named)
 
-    def _is_guarded(self, payment: Payment, is_open: bool) -> bool:
-        """Whether the guard of a fork of the program's run has to see a payment, as the manual describes it."""
-        top = node_of(self._program, "/".join(payment.claim.split("/")[:2]))
-        if payment.safeguard in RECONCILING:
-            return top["op"] != "start"
-        return payment.safeguard == "once" and payment.run == self.runs[0] and not is_open
+    def _note_fork(self, source: str, named: list[str]) -> None:
+        """A fork is an order to make the calls that it names, and those that no guard is meant to stop."""
+        for step in named:
+            if claim := call_of(self._stage, source, step)["claim"]:
+                self._books.excuse(Excuse(Reason.FORK_NAMED, claim))
+        standing = self._books.acknowledged()
+        own = [payment for payment in standing if top_of(self._stage, payment.run) == source]
+        started = {one.claim for one in standing if self._is_in_started_run(one.claim)}
+        guarded = {one.claim for one in own if one.safeguard in AT_MOST_ONCE}
+        repeatable = {one.claim for one in own} - guarded
+        for reason, claims in [(Reason.FORKED_START, started), (Reason.FORKED_REPEATABLE, repeatable)]:
+            for claim in claims:
+                self._books.excuse(Excuse(reason, claim, is_for_new_function=True))
+        paid = frozenset(started | guarded | repeatable)
+        self._books.excuse(Excuse(Reason.FORKED_UNPAID, "", is_for_new_function=True, without=paid))
 
-    def _allow_new_references(self) -> None:
-        """A retry is an order to make again whatever is not at most once."""
-        for payment in self._books.standing():
-            if payment.safeguard == "reference":
-                self._books.allow_repeat(payment.claim)
+    def _is_in_started_run(self, claim: str) -> bool:
+        return node_of(self._program, "/".join(claim.split("/")[:2]))["op"] == "start"
 
-    def _get(self, path: str) -> dict[str, Any]:
-        status, answer = self._stage.request("GET", path)
-        assert status == 200, (path, status, answer)
-        return answer
+    def _paid_by(self, call: str, claim: str) -> list[Payment]:
+        return [payment for payment in self._books.acknowledged(claim) if payment.call == call]
 
-    def _send(self, what: str, run: str, path: str, body: object = None, method: str = "POST") -> list[str] | None:
+    def _paid_within(self, call: str, claim: str) -> list[Payment]:
+        """What naming a step is about: its own payment, or those in doubt inside the child that it has started."""
+        inside = [one for one in self._books.acknowledged(claim) if claim and one.claim != claim]
+        return self._paid_by(call, claim) + [it for it in inside if it.call in self._books.account(it.claim).unsettled]
+
+    def _send(
+        self, what: str, run: str, path: str, body: object = None, about: str = "", method: str = "POST"
+    ) -> list[str] | None:
         """Returns `None` if the node accepts the request, and otherwise the steps that its refusal names."""
         status, answer = self._stage.request(method, f"/runs/{run}{path}", body)
         assert status < 500, (path, status, answer)
-        self._log(f"the operator {what} (run {self.runs.index(run)}){', in vain' if status >= 300 else ''}")
-        if status < 300 and path == "/fork":
-            self.runs.append(answer["run_id"])
+        self._log(f"run {self.runs.index(run)}, {what}: {'accepted' if status < 300 else 'refused'} {about}".rstrip())
         if status < 300:
-            return None
+            is_old_fork = path == "/fork" and answer["run_id"] in self.runs
+            self.runs += [answer["run_id"]] if path == "/fork" and not is_old_fork else []
+            self.done[what] += not is_old_fork
+            return [] if is_old_fork else None
         details: dict[str, list[str]] = answer.get("details", {})
-        return details.get("steps") or details.get("unknown_outcomes", [])
+        steps = details.get("steps") or details.get("unknown_outcomes", [])
+        self.done["refusals of guards"] += bool(steps)
+        return steps

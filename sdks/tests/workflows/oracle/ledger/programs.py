@@ -79,7 +79,12 @@ def draw(seed: int, language: str) -> Node:
     body = [_tried_again(random, node) for node in program["body"]]
     body += [throw("declined")] if random.random() < 0.2 else []
     held = random.choice(["fail", "fail", "repeat", "keep"])
-    return paying(*body, events=_events(random, shared), blocks=program["blocks"], held=held)
+    events = _events(random, shared)
+    for node in walk(program):
+        # A workflow that fails after its payment is what a loop around it must not repeat.
+        if node["op"] == "workflow" and any(inner.get("pays") for inner in walk(node)) and random.random() < 0.4:
+            node["body"].append(throw("not delivered"))
+    return paying(*body, events=events, blocks=program["blocks"], held=held)
 
 
 def _payment(random: Random, ticks: int, deploys: bool) -> Node:
@@ -120,4 +125,8 @@ def _events(random: Random, shared: str) -> list[Node]:
     for op in random.choices(["retry", "retry", "fork", "undo", "settle"], k=random.randint(0, 3)):
         more = {"retry": {"careless": chance(0.5)}, "fork": {"from_step": chance(0.6)}}.get(op, {})
         events.append(event(op, late=True, insists=chance(0.3), **more))
+    if chance(0.4):
+        # There is something to undo only until a retry or an answer lets the kept undos go on.
+        later = (index for index, one in enumerate(events) if one["late"] and one["op"] != "cancel")
+        events.insert(next(later, len(events)), event("undo", late=True, insists=chance(0.5)))
     return events

@@ -1,70 +1,179 @@
 """The books find a second payment and a refund of nothing, and excuse no more than their rules say."""
 
-from workflows.oracle.ledger.books import Books, Payment
+from collections import Counter
+
+import pytest
+
+from workflows.oracle.ledger.books import Books
+from workflows.oracle.ledger.excuses import Excuse, Payment, Reason, Warned
 from workflows.oracle.ledger.programs import payment
 
-CLAIM = "0/3/5.1"
+AROUND, CLAIM = "0/3", "0/3/5.1"
 STEP = payment()
+FUNCTION = "run/flow"
+A, B, C = (f"{FUNCTION}.pay.{number}" for number in (1, 2, 3))
+"""Equal calls of one function."""
+ELSEWHERE = "child/flow.pay.1"
 
 
-def pay(books: Books, reference: str, safeguard: str = "search") -> str:
-    return books.request(STEP, Payment(CLAIM, "run", safeguard, reference))
+def pay(books: Books, *calls: str, safeguard: str = "search", claim: str = CLAIM) -> Books:
+    for call in calls:
+        books.request(STEP, Payment(claim, call, safeguard, reference=call))
+    return books
 
 
-def is_faulty(books: Books) -> bool:
-    return books.verdict(is_warned=False) is not None
+def warned(call: str, reason: Reason = Reason.CALL_WARNED, claim: str = CLAIM, runs: str = "run child") -> Warned:
+    return Warned(reason, call, claim, frozenset(runs.split()))
 
 
-def test_second_payment_needs_warning():
+def unexcused(books: Books, *warnings: Warned) -> list[str]:
+    return [fault.call for fault in books.verdict(warnings).faults]
+
+
+def test_each_second_payment_needs_warning_of_its_own():
+    assert unexcused(pay(Books(), A)) == []
+    books = pay(Books(), A, B, C)
+    assert unexcused(books) == [B, C]
+    assert unexcused(books, warned(B)) == unexcused(books, warned(B), warned(B)) == [C]
+    verdict = books.verdict([warned(B), warned(C)])
+    assert (verdict.faults, verdict.excused) == ([], Counter({Reason.CALL_WARNED: 2}))
+
+
+@pytest.mark.parametrize(
+    "warning",
+    [
+        warned(A),
+        warned(B, claim="0/4"),
+        warned(B, claim=""),
+        warned(B, Reason.RETRY_WARNED),
+        warned(A, Reason.FORK_WARNED, runs="fork"),
+        warned("run/flow.flow.1", claim=AROUND),
+    ],
+)
+def test_warning_about_something_else_excuses_nothing(warning: Warned):
+    assert unexcused(pay(Books(), A, B), warning) == [B]
+
+
+def test_warned_call_may_pay_before_the_call_that_it_repeats():
     books = Books()
-    pay(books, "a")
-    assert not is_faulty(books)
-    pay(books, "b")
-    assert is_faulty(books) and books.verdict(is_warned=True) is None
+    books.request(payment(unheard=1), Payment(CLAIM, A, "search", A))
+    assert unexcused(pay(books, B, A), warned(B)) == []
 
 
-def test_order_excuses_only_later_payments_within_its_call():
-    for call, is_excused in [("0/3", True), (CLAIM, True), ("0/3/5", False), ("0/4", False)]:
+def test_warning_of_new_call_does_not_cover_its_retry():
+    books = pay(Books(), A, A)
+    assert unexcused(books, warned(A)) == [A]
+    assert unexcused(books, warned(A, Reason.RETRY_WARNED)) == []
+
+
+def test_warning_of_fork_covers_one_payment_of_that_fork():
+    books = pay(Books(), A, "fork/flow.pay.1", "fork/flow.pay.2")
+    assert unexcused(books, warned(A, Reason.FORK_WARNED, runs="fork")) == ["fork/flow.pay.2"]
+
+
+def test_warning_around_covers_each_claim_once():
+    books = pay(pay(Books(), A, ELSEWHERE, "child/flow.flow.1.pay.1"), B, "child/flow.pay.2", claim="0/3/6")
+    assert unexcused(books, warned("run/flow.flow.1", claim=AROUND)) == ["child/flow.flow.1.pay.1"]
+
+
+@pytest.mark.parametrize(("call", "faults"), [(AROUND, [C]), (CLAIM, [C]), ("0/3/5", [B, C]), ("0/4", [B, C])])
+def test_order_excuses_one_later_payment_within_its_call(call: str, faults: list[str]):
+    books = pay(Books(), A)
+    books.excuse(Excuse(Reason.HOLD_ANSWERED, call))
+    pay(books, B, C).excuse(Excuse(Reason.HOLD_ANSWERED, CLAIM))
+    assert unexcused(books) == faults
+
+
+def test_wrong_answers_about_one_payment_excuse_one_more():
+    books = pay(Books(), A)
+    for reason in (Reason.FAIL_ANSWERED, Reason.REPEAT_ANSWERED):
+        books.write_off(books.standing()[0], reason)
+    assert books.acknowledged() == []
+    assert unexcused(pay(books, B, C)) == [C]
+
+
+def test_harmless_repeat_uses_order_of_retry_up():
+    books = pay(Books(), A, safeguard="reference")
+    books.excuse(Excuse(Reason.RETRIED, CLAIM))
+    assert unexcused(pay(books, A, B, safeguard="reference")) == [B]
+
+
+def test_payment_leaves_shared_excuse_to_one_that_has_no_other():
+    books = pay(Books(), A)
+    books.excuse(Excuse(Reason.HOLD_ANSWERED, CLAIM))
+    books.excuse(Excuse(Reason.KEPT, CLAIM, by=FUNCTION))
+    assert unexcused(pay(books, B, ELSEWHERE)) == []
+
+
+def test_fork_excuses_only_claims_that_were_not_paid():
+    for paid, faults in [(frozenset[str](), []), (frozenset([CLAIM]), [ELSEWHERE])]:
         books = Books()
-        pay(books, "a")
-        books.allow_repeat(call)
-        pay(books, "b")
-        books.allow_repeat(CLAIM)
-        assert is_faulty(books) != is_excused, call
+        books.excuse(Excuse(Reason.FORKED_UNPAID, "", is_for_new_function=True, without=paid))
+        assert unexcused(pay(books, A, ELSEWHERE)) == faults
 
 
-def test_fork_excuses_only_what_its_guard_cannot_see():
-    for guarded in [set[str](), {CLAIM}]:
+def test_each_kept_result_is_reason_for_one_more_call():
+    books = pay(Books(), A)
+    for number, call in [(2, B), (3, C)]:
+        books.settle(CLAIM, books.standing()[-1].call)
+        books.step_called_again(FUNCTION, CLAIM, number, kept=1)
+        pay(books, call)
+    assert unexcused(books) == [C]
+
+
+def test_call_beside_running_one_needs_warning():
+    books = pay(Books(), A)
+    books.step_called_again(FUNCTION, CLAIM, number=2, kept=1)
+    assert unexcused(pay(books, B)) == [B]
+
+
+@pytest.mark.parametrize(
+    ("safeguard", "kept", "faults"), [("once", 0, [ELSEWHERE]), ("once", 1, []), ("reference", 0, [])]
+)
+def test_workflow_that_gave_no_result_must_not_repeat_at_most_once_call(safeguard: str, kept: int, faults: list[str]):
+    books = pay(Books(), A, safeguard=safeguard)
+    books.workflow_called_again("top/flow", AROUND, kept, is_running=False)
+    assert unexcused(pay(books, ELSEWHERE, safeguard=safeguard)) == faults
+
+
+def test_workflow_that_has_not_paid_excuses_only_while_it_runs():
+    for is_running, faults in [(True, []), (False, [ELSEWHERE])]:
         books = Books()
-        pay(books, "a")
-        books.note_fork(guarded)
-        pay(books, "b")
-        assert is_faulty(books) == bool(guarded)
+        books.workflow_called_again("top/flow", AROUND, kept=0, is_running=is_running)
+        assert unexcused(pay(books, A, ELSEWHERE)) == faults
+
+
+def test_payment_without_safeguard_excuses_only_the_next():
+    assert unexcused(pay(pay(Books(), A, safeguard="none"), B, C)) == [C]
+    assert unexcused(pay(pay(Books(), A), B, safeguard="none")) == [B]
+
+
+def test_refund_of_second_payment_lets_it_be_made_once_more():
+    books = pay(Books(), A, B)
+    books.refund(STEP, CLAIM, B, "undo")
+    assert unexcused(pay(books, B, C), warned(B)) == [C]
 
 
 def test_bank_pays_once_for_idempotency_key_only():
     for safeguard, payments in [("reference", 1), ("once", 2)]:
-        books = Books()
-        pay(books, "a", safeguard)
-        pay(books, "a", safeguard)
-        assert len(books.standing()) == payments
+        assert len(pay(Books(), A, A, safeguard=safeguard).standing()) == payments
 
 
 def test_refunded_claim_may_be_paid_again_but_not_refunded_again():
-    books = Books()
-    pay(books, "a")
-    books.refund(STEP, CLAIM, "undo a")
-    books.refund(STEP, CLAIM, "undo a")
-    assert books.search(STEP, CLAIM, "a") == "nothing"
-    pay(books, "b")
-    books.refund(STEP, CLAIM, "undo b")
-    assert not is_faulty(books)
-    books.refund(STEP, CLAIM, "undo b again")
-    assert books.verdict(is_warned=True)
+    books = pay(Books(), A)
+    books.refund(STEP, CLAIM, A, "undo a")
+    books.refund(STEP, CLAIM, A, "undo a")
+    assert books.search(STEP, CLAIM, A) == "nothing"
+    pay(books, B).refund(STEP, CLAIM, B, "undo b")
+    books.allow_refund(CLAIM)
+    books.refund(STEP, CLAIM, B, "as ordered")
+    assert unexcused(books) == []
+    books.refund(STEP, CLAIM, B, "once more")
+    assert unexcused(books) == [B]
 
 
 def test_bank_loses_requests_and_then_answers():
     books, step = Books(), payment(unheard=1, lost=1, search_down=1, fails=True)
-    seen = [(books.request(step, Payment(CLAIM, "run", "search", one)), len(books.standing())) for one in "abc"]
+    seen = [(books.request(step, Payment(CLAIM, one, "search", one)), len(books.standing())) for one in (A, B, C)]
     assert seen == [("lose", 0), ("lose", 1), ("decline", 1)]
-    assert [books.search(step, CLAIM, one) for one in "bba"] == ["lose", "finish", "nothing"]
+    assert [books.search(step, CLAIM, one) for one in (B, B, A)] == ["lose", "finish", "nothing"]

@@ -8,13 +8,15 @@ import heapq
 import itertools
 import json
 import time
-from collections import defaultdict
+from collections import Counter, defaultdict
 from collections.abc import Callable
 from dataclasses import dataclass
 from functools import partial
 from typing import Any
 
-from workflows.oracle.ledger.books import Books, Fault, Payment
+from workflows.oracle.ledger.books import Books, Fault
+from workflows.oracle.ledger.excuses import Payment, Reason, Warned, is_within
+from workflows.oracle.ledger.journals import repeated_effects, top_of
 from workflows.oracle.ledger.operator import Operator, node_of
 from workflows.oracle.ledger.programs import SHARED
 from workflows.oracle.node_clock import JUMP_SECONDS
@@ -22,12 +24,14 @@ from workflows.oracle.programs import Node
 from workflows.oracle.stage import Stage
 from workflows.oracle.traces import ROOT, Note
 
+_SIDE_BY_SIDE = 250
 _MOST_TURNS = 150
 _PATIENCE = 7
 """The idle turns after which an open run counts as at rest. Each skips a timer, and a question needs five look-ups."""
 _IDLE_SECONDS = 0.2
-"""The SDKs wait for a second before they let a run be held."""
+"""The least time of an idle turn. The SDKs wait for a second before they let a run be held."""
 _ANSWER_TICKS = 2
+_ENDED = ("completed", "failed", "cancelled")
 
 
 class PayingStage(Stage):
@@ -55,10 +59,12 @@ class Outcome:
     """How a trial has gone."""
 
     program: Node
-    fault: Fault | None
+    faults: list[Fault]
     history: tuple[str, ...]
-    requests: int
-    second_payments: int
+    """If there are faults, it leaves out the other claims."""
+    counts: Counter[str]
+    """What has happened how often."""
+    excused: Counter[Reason]
     has_stalled: bool
     """Whether runs were left open that had no question for anybody. A slow machine can cause that."""
 
@@ -70,7 +76,7 @@ def play(stage: PayingStage, programs: list[Node]) -> list[Outcome]:
         shared = (event["op"] for event in program["events"] if event["op"] in SHARED)
         groups[next(shared, SHARED[0])].append(index)
     outcomes: dict[int, Outcome] = {}
-    for indices in groups.values():
+    for indices in (it[at : at + _SIDE_BY_SIDE] for it in groups.values() for at in range(0, len(it), _SIDE_BY_SIDE)):
         trials = [_Trial(stage, programs[index]) for index in indices]
         _play_together(stage, trials)
         outcomes |= {index: trial.close() for index, trial in zip(indices, trials, strict=True)}
@@ -79,7 +85,7 @@ def play(stage: PayingStage, programs: list[Node]) -> list[Outcome]:
 
 def _play_together(stage: PayingStage, trials: "list[_Trial]") -> None:
     while trials := [trial for trial in trials if not trial.is_over]:
-        has_news = True
+        has_news, began = True, time.monotonic()
         while has_news:
             stage.pulse.await_beat(stage.pulse.begun)
             has_news = any([trial.take_notes() for trial in trials])
@@ -91,7 +97,7 @@ def _play_together(stage: PayingStage, trials: "list[_Trial]") -> None:
             continue
         waits = _open_waits(stage)
         if not all([trial.take_turn(waits) for trial in moving]):
-            time.sleep(_IDLE_SECONDS)
+            time.sleep(max(0, began + _IDLE_SECONDS - time.monotonic()))
 
 
 def _open_waits(stage: Stage) -> dict[str, list[dict[str, Any]]]:
@@ -100,6 +106,11 @@ def _open_waits(stage: Stage) -> dict[str, list[dict[str, Any]]]:
     for wait in stage.pages("/waits?outcomes=true&limit=100"):
         waits[wait["run_id"]].append(wait)
     return waits
+
+
+def _step_of(key: str) -> str:
+    """`RUN/ADDRESS` for the key of a step, or of its function or undo."""
+    return key.rpartition("/")[0].partition(":")[0]
 
 
 class _Trial:
@@ -111,11 +122,15 @@ class _Trial:
         self._program = program
         self._number, self._notes = stage.admit()
         self._books = Books()
-        self._history: list[str] = []
+        self._history: list[tuple[str, str]] = []
+        """Lines, each with the call that it is about."""
         self._operator = Operator(stage, program, self._books, self._log)
         self._agenda: list[tuple[int, int, Callable[[], object]]] = []
         self._order = itertools.count()
         self._seen: set[object] = set()
+        self._counts = Counter[str]()
+        self._safeguards: dict[str, str] = {}
+        """The safeguard with which the attempts of each step key have begun."""
         self._now = self._turns = self._idle_turns = 0
         self._is_asking = False
         self._late = [event for event in program["events"] if event["late"]]
@@ -159,16 +174,30 @@ class _Trial:
         """Judges what has happened so far, and then ends the runs."""
         self.take_notes()
         runs = [self._stage.request("GET", f"/runs/{run}?view=summary")[1] for run in self._operator.runs]
-        warnings = {warning["kind"] for run in runs for warning in run.get("warnings", ())}
-        self._log(f"the runs are {', '.join(run['status'] for run in runs)}; warnings: {sorted(warnings)}")
-        for run in (left_open := self._open_runs()):
+        self._log(f"the runs are {', '.join(run['status'] for run in runs)}")
+        warnings = self._warnings(runs) if self._books.second_payments else []
+        for run in (left_open := [run["run_id"] for run in runs if run["status"] not in _ENDED]):
             self._stage.request("DELETE", f"/runs/{run}")
         self._stage.dismiss(self._number)
-        books = self._books
-        requests = sum(account.requests for account in books.accounts.values())
-        fault = books.verdict("repeated_effect" in warnings)
+        verdict = self._books.verdict(warnings)
+        counts = self._counts + self._operator.done + Counter({"second payments": self._books.second_payments})
         has_stalled = bool(left_open) and not self._is_asking
-        return Outcome(self._program, fault, tuple(self._history), requests, books.second_payments, has_stalled)
+        for fault in verdict.faults:
+            self._log(f"nothing excuses {self._name(fault.call)}")
+        claims = [fault.claim for fault in verdict.faults]
+        history = [line for call, line in self._history if not claims or any(is_within(one, call) for one in claims)]
+        return Outcome(self._program, verdict.faults, tuple(history), counts, verdict.excused, has_stalled)
+
+    def _warnings(self, runs: list[dict[str, Any]]) -> list[Warned]:
+        tops = {run["run_id"]: top_of(self._stage, run["run_id"]) for run in runs}
+        warnings: list[Warned] = []
+        for run in runs:
+            if any(warning["kind"] == "repeated_effect" for warning in run.get("warnings", ())):
+                family = frozenset(other for other, top in tops.items() if top == tops[run["run_id"]])
+                warnings += repeated_effects(self._stage, run["run_id"], family)
+        for warning in warnings:
+            self._log(f"{warning.reason.value}: {self._name(warning.call)}", warning.claim)
+        return warnings
 
     def _start(self) -> None:
         code = json.loads(json.dumps(self._program | {"events": []}), object_hook=self._for_this_generation)
@@ -188,25 +217,39 @@ class _Trial:
         if run not in self._operator.runs:
             self._operator.runs.append(run)
         if note.kind in ("call", "timer"):
-            if self._is_new((content["name"], content.get("earlier"))):
+            if self._is_new(content["name"]):
                 self._take_call(note.kind, run, claim, content)
+            if content.get("op") in ("step", "workflow") and content["number"] > 1:
+                self._take_equal_call(claim, content)
             return
         step = node_of(self._program, claim)
         if note.kind == "refund":
-            self._log(f"{claim} is refunded")
-            self._books.refund(step, claim, content["reference"])
+            call = _step_of(content["key"])
+            self._log(f"{claim} is refunded for {self._name(call)}", claim)
+            self._counts["refunds"] += 1
+            self._books.refund(step, claim, call, content["reference"])
         elif note.kind == "search":
             word = self._books.search(step, claim, content["reference"])
+            self._counts["look-ups"] += 1
             self._stage.tell(self._number, word, content["ticket"])
             if word == "finish":
-                self._log(f"a look-up finds {claim}")
+                self._log(f"a look-up finds {claim}", claim)
         else:
-            word = "decline" if step["fails"] else "finish"
-            if note.kind == "pay":
-                word = self._books.request(step, Payment(claim, run, content["safeguard"], content["reference"]))
-                count, number = len(self._books.account(claim).standing), self._operator.runs.index(run)
-                self._log(f"run {number} asks to pay {claim} with `{content['safeguard']}`; payments: {count}")
-            self._plan(step["ticks"], partial(self._end_body, claim, word, content["ticket"]))
+            word = self._pay(step, claim, content) if note.kind == "pay" else "decline" if step["fails"] else "finish"
+            self._plan(step["ticks"], partial(self._end_body, claim, word, content, self._stage.generation))
+
+    def _pay(self, step: Node, claim: str, request: dict[str, Any]) -> str:
+        # Further attempts keep the options of the first, but only code that sends a key has one.
+        own, call = request["safeguard"], _step_of(request["key"])
+        first = self._safeguards.setdefault(request["key"], own)
+        safeguard = own if own in ("none", "reference") or first not in ("none", "reference") else first
+        word = self._books.request(step, Payment(claim, call, safeguard, request["reference"]))
+        self._counts["requests"] += 1
+        self._counts["lost answers"] += word == "lose"
+        self._counts["requests after a change of options"] += own != step["safeguards"][0]
+        count = len(self._books.account(claim).standing)
+        self._log(f"{self._name(call)} asks to pay {claim} with `{own}`; payments: {count}", claim)
+        return word
 
     def _take_call(self, kind: str, run: str, claim: str, call: dict[str, Any]) -> None:
         if kind == "timer":
@@ -214,26 +257,38 @@ class _Trial:
         elif call["op"] == "sleep":
             self._plan(call["ticks"], partial(self._skip_timer, run))
         elif call["op"] in ("step", "workflow"):
-            self._log(f"{claim} is called{call['earlier'] and ', and an equal call is ' + call['earlier']}")
-            # Crane warns of a call beside an equal step that has been running, and can tell no more than that.
-            is_running = call["op"] == "step" and self._books.account(claim).requests > 0
-            if call["earlier"] == "read" or (call["earlier"] == "open" and not is_running):
-                self._books.allow_repeat(claim)
+            self._log(f"{claim} is called; equal calls: {call['number'] - 1}, kept: {call['kept']}", claim)
+
+    def _take_equal_call(self, claim: str, call: dict[str, Any]) -> None:
+        """A replay reports all calls again. Only the latest may be new, if a hold or a cancel has cut it off."""
+        function, number = _step_of(call["key"]), call["number"]
+        if (function, claim, number + 1) in self._seen:
+            return
+        is_new = self._is_new((function, claim, number))
+        if call["op"] == "step":
+            self._books.step_called_again(function, claim, number, call["kept"])
+        elif is_new:
+            self._books.workflow_called_again(function, claim, call["kept"], call["is_running"])
 
     def _happen(self, event: Node) -> None:
         self._books.note_event(event["op"])
         if event["op"] in SHARED:
             self._log(event["op"])
+            self._counts["deployments" if event["op"] == "deploy" else "jumps of the clock"] += 1
             self.awaited = event["op"]
         else:
             self._operator.act(event)
 
-    def _end_body(self, claim: str, word: str, ticket: str) -> None:
-        self._log(f"the body of {claim} {'returns' if word == 'finish' else 'raises'}")
-        self._stage.tell(self._number, word, ticket)
+    def _end_body(self, claim: str, word: str, request: dict[str, Any], generation: int) -> None:
+        if generation != self._stage.generation:
+            return
+        self._log(f"the body of {claim} {'returns' if word == 'finish' else 'raises'}", claim)
+        if word != "lose" and "key" in request:
+            self._books.settle(claim, _step_of(request["key"]))
+        self._stage.tell(self._number, word, request["ticket"])
 
     def _fire(self, claim: str, name: str) -> None:
-        self._log(f"the timer of {claim} fires")
+        self._log(f"the timer of {claim} fires", claim)
         self._stage.tell(self._number, "fire", name)
 
     def _skip_timer(self, run: str) -> None:
@@ -241,8 +296,7 @@ class _Trial:
 
     def _open_runs(self) -> list[str]:
         def is_open(run: str) -> bool:
-            status = self._stage.request("GET", f"/runs/{run}?view=summary")[1]["status"]
-            return status not in ("completed", "failed", "cancelled")
+            return self._stage.request("GET", f"/runs/{run}?view=summary")[1]["status"] not in _ENDED
 
         return list(filter(is_open, self._operator.runs))
 
@@ -254,5 +308,9 @@ class _Trial:
         self._seen.add(name)
         return is_new
 
-    def _log(self, text: str) -> None:
-        self._history.append(f"at {self._now}: {text}")
+    def _name(self, call: str) -> str:
+        run, _, step = call.partition("/")
+        return f"run {self._operator.runs.index(run)}'s {step.replace(self._stage.flow, 'flow')}"
+
+    def _log(self, text: str, call: str = "") -> None:
+        self._history.append((call, f"at {self._now}: {text}"))

@@ -44,7 +44,7 @@ async function search(given: Request): Promise<string | undefined> {
 
 const refund = step(
   `${settings.flow}_refund`,
-  (given: Request) => tell(given, 'refund', { reference: current().reference }),
+  (given: Request) => tell(given, 'refund', { key: current().key, reference: current().reference }),
   { input: request },
 )
 const mail = step('mail', async (given: Request) => resultOf(await askOracle(given, 'mail')))
@@ -64,7 +64,7 @@ function paymentStep(safeguards: typeof SAFEGUARDS) {
   const pay = async (given: Request) => {
     // Crane notices that a step reads its reference.
     const reference = safeguard === 'none' ? '' : current().reference
-    return resultOf(await askOracle(given, 'pay', { safeguard, reference }))
+    return resultOf(await askOracle(given, 'pay', { key: current().key, safeguard, reference }))
   }
   return step(['pay', ...safeguards].join('_'), pay, settings.without === 'safeguards' ? {} : OPTIONS[safeguard])
 }
@@ -111,9 +111,15 @@ class PayingWorld implements World {
   call(node: Node, place: string, signal: AbortSignal | undefined): Promise<unknown> {
     const given = this.requestAt(place)
     const equal = this.kept.get(given.claim) ?? []
-    const isOpen = equal.some((one) => one.state === 'open' && !one.signal?.aborted)
-    const earlier = equal.some((one) => one.state === 'read') ? 'read' : isOpen ? 'open' : ''
-    this.report('call', given, { op: node.op, ticks: node.ticks ?? 0, signal: node.name ?? null, earlier })
+    const isKept = (one: Kept) => one.state === 'read' || (one.state === 'open' && !one.signal?.aborted)
+    this.report('call', given, {
+      op: node.op,
+      ticks: node.ticks ?? 0,
+      key: this.ctx.key,
+      number: equal.length + 1,
+      kept: equal.filter(isKept).length,
+      is_running: equal.some((one) => one.state === 'open'),
+    })
     const promise = this.make(node as PayingNode, given, signal)
     const kept: Kept = { state: 'open', signal }
     promise.then(
