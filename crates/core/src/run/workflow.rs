@@ -13,7 +13,7 @@
 //!
 //! ```text
 //!   entry ──> results, values, cancels ──> guard ──> calls ──> suspension or end        entry, guard, calls
-//!                                            └─ diverges ──> held for a person
+//!                                            └─ diverges ──> held for a person           holds
 //!   a call that equals an earlier one ──> it joins that, waits for it, or warns         equal_calls
 //!   a cancel or a drop ──> what is under the call stops, an unread signal goes back     drops, signals
 //!   a result ──> what its call has changed in its arguments                             changes
@@ -40,6 +40,7 @@ mod equal_calls;
 mod fold;
 mod form;
 mod guard;
+mod holds;
 mod inbox;
 mod outage;
 mod proxy;

@@ -104,7 +104,7 @@ pub struct WorkflowEntry {
     /// Something else in the record that this attempt has not met.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub missed: Option<Missed>,
-    /// Whether the guard only reports a divergence, and does not hold the run.
+    /// Whether the guard only reports a divergence that may yet pass, and does not hold the run for it.
     #[serde(skip_serializing_if = "is_default")]
     pub tentative: bool,
     /// New calls, and recorded ones that are to start.

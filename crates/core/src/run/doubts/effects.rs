@@ -66,7 +66,10 @@ impl Run {
     /// Warns if an at-most-once call completes after the workflow's function has stopped waiting for it or has
     /// returned. The effect has then happened without the workflow knowing.
     pub(in crate::run) fn notice_abandoned(&self, step: StepIndex) {
-        if self.call_state(step).is_none() || self.joined_call(step).is_some() {
+        if self.call_state(step).is_none()
+            || self.joined_call(step).is_some()
+            || self.is_claimed(step)
+        {
             return;
         }
         // `code` is the step that runs the workflow's function.
@@ -78,7 +81,7 @@ impl Run {
         if is_abandoned && self.is_call_at_most_once(step) && self.mode().has_effects() {
             let message = format!(
                 "the at-most-once call {} has completed after its caller had given it up, so its effect stands and \
-                 the workflow does not know; await the call, and limit its approval with the timeout of Approve",
+                 the workflow does not know; check whether it is wanted, and await such a call to its end",
                 self.name_of(step)
             );
             self.notice(step, WarningKind::AbandonedEffect, &message);

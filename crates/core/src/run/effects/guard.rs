@@ -56,6 +56,8 @@ pub enum Occasion {
     Renamed,
     /// A function calls a workflow, an agent or a plan again after a drop or an error. The earlier call is inside.
     EqualCallAround,
+    /// A function calls one of its steps again after a drop or an error. The earlier call was made in that step.
+    EqualStepAround,
     /// A later turn of a thread makes a call with the same target and arguments.
     LaterTurn,
     /// A retry of the run would make the call again.
@@ -126,7 +128,7 @@ pub fn may_begin(occasion: Occasion, earlier: Earlier) -> Ruling {
         Occasion::Renamed => Ruling::Ask,
 
         Occasion::EqualCallAround if reconciles => Ruling::Ask,
-        Occasion::EqualCallAround => Ruling::Warn,
+        Occasion::EqualCallAround | Occasion::EqualStepAround => Ruling::Warn,
 
         Occasion::LaterTurn if reconciles && state.is_in_doubt() => Ruling::Raise,
         Occasion::LaterTurn => Ruling::Begin,

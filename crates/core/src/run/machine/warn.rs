@@ -59,21 +59,18 @@ impl Run {
         let wanted = given
             .iter()
             .filter(move |it| !self.is_quiet(step, &it.kind));
-        wanted.filter_map(move |warning| {
+        wanted.map(move |warning| {
             // A warning may name another step. If the run has no such step, the warning is about this one.
             let named = warning.step.as_ref();
             let about = named
                 .and_then(|address| self.find(address.as_str()))
                 .unwrap_or(step);
-            // An SDK cannot know that an equal call has joined the one that it sees given up.
-            let is_mistaken =
-                *warning.kind == *WarningKind::AbandonedEffect.as_str() && self.is_claimed(about);
-            (!is_mistaken).then(|| Warning {
+            Warning {
                 kind: warning.kind.clone(),
                 step: self.address(about),
                 message: shortened(&warning.message),
                 count: warning.count.max(1),
-            })
+            }
         })
     }
 

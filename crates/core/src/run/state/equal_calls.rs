@@ -6,14 +6,12 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use super::unfinished::content_of;
-use crate::event::RecordedCall;
 use crate::ids::StepIndex;
 use crate::run::{Doubted, EffectState, Run, WaitReason};
 use crate::tool::ApprovalTerms;
 
-/// A hash that equal calls share.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+/// A hash that equal calls share. It is the key of [`EqualCalls`], and of the index in `unfinished.rs`.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub(in crate::run) struct Likeness(u128);
 
 /// Why an equal call must not simply be made beside this one.
@@ -63,8 +61,9 @@ pub(in crate::run) struct EqualCalls {
 }
 
 impl Likeness {
-    pub(in crate::run) fn of(call: &RecordedCall) -> Option<Self> {
-        let content = content_of(&call.id)?;
+    /// The likeness of the call with this id. An SDK makes an id of the call's content, and its number among its equals.
+    pub(in crate::run) fn of(id: &str) -> Option<Self> {
+        let (content, _) = id.rsplit_once('.')?;
         Some(Self(xxhash_rust::xxh3::xxh3_128(content.as_bytes())))
     }
 }
@@ -109,6 +108,11 @@ impl EqualCalls {
 }
 
 impl Run {
+    /// What a recorded call shares with its equals.
+    pub(in crate::run) fn likeness(&self, step: StepIndex) -> Option<Likeness> {
+        Likeness::of(&self.recorded_call(step)?.id)
+    }
+
     /// The equal call that this one waits for, or has joined.
     pub(in crate::run) fn following(&self, step: StepIndex) -> Option<&Following> {
         self.record_around(step)?.equal_calls.following.get(&step)

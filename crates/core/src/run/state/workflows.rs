@@ -27,7 +27,7 @@ use crate::event::{CallSite, Divergence, ErrorDetail, RecordedCall};
 use crate::ids::{Address, Attempt, Seq, StepIndex, ToolName};
 use crate::json::Json;
 use crate::run::threads::{Inbox, NextLook};
-use crate::workflow::{AnswerStatus, Caller, OverReason};
+use crate::workflow::{AnswerStatus, Call, Caller, OverReason};
 
 /// The workflows of a run that have begun.
 #[derive(Clone, Debug, PartialEq)]
@@ -366,6 +366,15 @@ pub(in crate::run) struct Functions {
     pub(in crate::run) blocked: BTreeMap<StepIndex, Blocked>,
     /// The calls that their functions abandoned after they had started.
     pub(in crate::run) given_up: BTreeSet<StepIndex>,
+    /// For each workflow, what the guard has objected to in the current replay, without holding the function yet.
+    pub(in crate::run) objections: BTreeMap<StepIndex, Objection>,
+}
+
+/// The calls of a tentative entry that the guard has objected to, and the recorded calls that were unreached then.
+#[derive(Clone, Debug)]
+pub(in crate::run) struct Objection {
+    pub(in crate::run) calls: Vec<Call>,
+    pub(in crate::run) unreached: Vec<Arc<str>>,
 }
 
 /// An entry that was decided. It is answered at the end of the turn, when all that follows from it is known.

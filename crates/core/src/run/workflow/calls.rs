@@ -20,7 +20,7 @@ use std::sync::Arc;
 
 use super::entry::{CutShort, Deciding};
 use super::request::{Reader, Request};
-use crate::event::{CallKind, Divergence, Event, Guard, RecordedCall, SLEEP};
+use crate::event::{CallKind, Event, Guard, RecordedCall, SLEEP};
 use crate::ids::{Attempt, Seq, StepIndex};
 use crate::limits;
 use crate::plan::{Plan, Step};
@@ -30,7 +30,7 @@ use crate::run::machine::round;
 use crate::run::state::equal_calls::Follows;
 use crate::run::state::workflows::Stage;
 use crate::tool::{ErrorKind, ToolError};
-use crate::workflow::{AnswerStatus, Call, ReceivedEntry, WorkflowEntry};
+use crate::workflow::{Call, ReceivedEntry};
 
 impl Deciding<'_, '_> {
     /// Adds the new calls of an entry to the record, reopens its dormant ones, and starts its local ones.
@@ -60,7 +60,7 @@ impl Deciding<'_, '_> {
             // An earlier answer of a person may have been about a result that new code has replaced.
             self.review(entry, requests.iter().flatten().any(acts))?;
             if let Some(divergence) = self.run.guard(self.workflow, entry, &mut requests) {
-                return self.hold(divergence, entry);
+                return self.hold_for_call(divergence, entry);
             }
             self.guard_renames(entry)?;
             self.guard_inside(entry, &requests)?;
@@ -113,30 +113,6 @@ impl Deciding<'_, '_> {
     /// Whether nothing new may begin in the workflow.
     pub(super) fn is_stopped(&self) -> bool {
         self.run.part_of(self.reply.code).is_stopped
-    }
-
-    /// Holds the function for a person's decision. An SDK first sends its calls or its end in a *tentative* entry,
-    /// since a parallel branch of the function may still make the missing calls. For such an entry, the answer only
-    /// says that the guard would hold it.
-    pub(super) fn hold(
-        &mut self,
-        mut divergence: Divergence,
-        entry: &WorkflowEntry,
-    ) -> Result<(), CutShort> {
-        if entry.tentative {
-            self.reply.status = AnswerStatus::Diverges;
-            return Err(CutShort);
-        }
-        self.serving().warn_of_unused(&None);
-        // A model request that differed from the recorded one may be why the function took another path, so tell the
-        // person about it.
-        let claims = self.run.live.requests.claims.get(&self.workflow);
-        if let Some(difference) = claims.and_then(|claims| claims.difference.as_ref()) {
-            divergence.reason = format!("{}. Before that, {difference}", divergence.reason).into();
-        }
-        self.apply(
-            Event::CodeDiverged(Arc::new(divergence)).of(self.reply.code, self.reply.attempt),
-        )
     }
 
     /// Adds a new call or reopens a dormant one. Then fails it if it is invalid, or asks for its approval if it needs

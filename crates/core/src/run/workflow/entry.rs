@@ -137,11 +137,10 @@ impl<'l> Deciding<'_, 'l> {
         if !is_cancelled && entry.after.0 == 0 {
             self.run.live.functions.passed.remove(&self.workflow);
             self.run.live.functions.unreplaced.remove(&self.workflow);
+            self.run.live.functions.objections.remove(&self.workflow);
             self.check_caller()?;
         }
-        if let Some(warnings) = self.run.warnings_of(code, &entry.warnings, Some(entry.n)) {
-            self.apply(warnings)?;
-        }
+        self.take_warnings(entry)?;
         // The entry may open the model proxy for this execution of the function, and report model requests that have
         // bypassed the proxy.
         if !is_cancelled && (entry.proxy.is_some() || !entry.unrecorded.is_empty()) {
@@ -192,6 +191,7 @@ impl<'l> Deciding<'_, 'l> {
         {
             self.apply(reused.of(code, input.attempt))?;
         }
+        self.uphold_objection(entry)?;
         self.take_calls(input)?;
         self.note_blocked(entry)?;
         self.note_unread(entry)?;
@@ -202,6 +202,14 @@ impl<'l> Deciding<'_, 'l> {
             None if entry.suspend && !self.has_requests(entry) => self.suspend(entry),
             None => Ok(()),
         }
+    }
+
+    /// Records the warnings that the SDK gives.
+    fn take_warnings(&mut self, entry: &WorkflowEntry) -> Result<(), CutShort> {
+        let given = entry.warnings.iter();
+        let given = Vec::from_iter(given.filter(|it| !self.run.overlooks_join(it)).cloned());
+        let warnings = self.run.warnings_of(self.reply.code, &given, Some(entry.n));
+        warnings.map_or(Ok(()), |warnings| self.apply(warnings))
     }
 
     /// Records which worker runs the attempt, so that the attempt can outlive this node. Nothing is recorded if the
@@ -370,7 +378,7 @@ impl<'l> Deciding<'_, 'l> {
     /// Whether a model request of the function waits or runs in the proxy, or has ended since the function's last
     /// answer. The function must then not be suspended, since the end of such a request would not wake it. Its SDK may
     /// ask for that anyway, because it cannot see the requests of a child process.
-    fn has_requests(&self, entry: &WorkflowEntry) -> bool {
+    pub(super) fn has_requests(&self, entry: &WorkflowEntry) -> bool {
         let proxy = self.run.proxy(self.workflow).filter(|_| !self.is_stopped());
         proxy.is_some_and(|proxy| proxy.running > 0 || proxy.changed > entry.after)
             || self

@@ -22,10 +22,10 @@ use crate::ids::StepIndex;
 use crate::json::Json;
 use crate::limits::RECENT_EFFECT;
 use crate::run::machine::context::Context;
-use crate::run::state::equal_calls::{Concern, Follows, Likeness};
+use crate::run::state::equal_calls::{Concern, Follows};
 use crate::run::{Awaiting, EffectState, Occasion, Ruling, Run, StepStatus, may_begin};
 use crate::tool::{ErrorKind, ToolError};
-use crate::warning::WarningKind;
+use crate::warning::{Warning, WarningKind};
 
 impl Deciding<'_, '_> {
     /// Compares a call that is about to begin with the equal ones before it. Returns whether it now waits for one.
@@ -75,7 +75,7 @@ impl Deciding<'_, '_> {
         if calls.is_empty() || !run.mode().has_effects() || run.effect_state(step).stands() {
             return None;
         }
-        let likeness = Likeness::of(run.recorded_call(step)?)?;
+        let likeness = run.likeness(step)?;
         let rulings = |concern| {
             calls.find(likeness, concern).map(move |earlier| {
                 let occasion = Occasion::EqualCall(self.awaiting(earlier, concern));
@@ -174,6 +174,13 @@ impl Run {
         };
         cx.note(self.failure(step, error));
         true
+    }
+
+    /// Whether an SDK warns of an abandoned effect, because it cannot know that an equal call has joined that call.
+    pub(super) fn overlooks_join(&self, warning: &Warning) -> bool {
+        let about = || self.find(warning.step.as_ref()?.as_str());
+        *warning.kind == *WarningKind::AbandonedEffect.as_str()
+            && about().is_some_and(|step| self.is_claimed(step))
     }
 
     fn warning_of_join(&self, step: StepIndex) -> Option<Fact> {

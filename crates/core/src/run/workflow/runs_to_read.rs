@@ -7,7 +7,7 @@ use crate::event::Standing;
 use crate::ids::{RunId, StepIndex};
 use crate::limits;
 use crate::run::effects::Contents;
-use crate::run::state::unfinished::content_of;
+use crate::run::state::equal_calls::Likeness;
 use crate::run::state::workflows::Workflow;
 use crate::run::{Command, Phase, Run};
 use crate::time::Timestamp;
@@ -74,17 +74,17 @@ impl Run {
     fn inside_equal_calls(&self, record: &Workflow, entry: &WorkflowEntry) -> Vec<Contents> {
         let calls = entry.calls.iter();
         let new = calls.filter(|call| !record.ids.contains_key(&call.id));
-        let new = HashSet::<&str>::from_iter(new.filter_map(|call| content_of(&call.id)));
+        let new = HashSet::<Likeness>::from_iter(new.filter_map(|call| Likeness::of(&call.id)));
         let earlier = new
             .iter()
-            .flat_map(|content| self.unfinished_equals(record, content).into_values());
+            .flat_map(|likeness| self.unfinished_equals(record, *likeness).into_values());
         // The calls that this entry drops are not in the index yet.
         let dropped = entry.drop.iter().chain(&entry.aborted).filter_map(|id| {
             let (step, _) = record.find(id)?;
             let start = self.awaited_run(step);
             let step = start.map_or(Some(step), |run| record.unfinished.start_of(run))?;
-            let content = content_of(&self.recorded_call(step)?.id)?;
-            new.contains(content).then(|| self.contents_of(step))
+            new.contains(&self.likeness(step)?)
+                .then(|| self.contents_of(step))
         });
         earlier.chain(dropped).collect()
     }

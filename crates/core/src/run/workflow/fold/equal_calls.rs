@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use crate::event::Guard;
 use crate::ids::{Address, StepIndex};
-use crate::run::state::equal_calls::{Concern, Following, Follows, Likeness};
+use crate::run::state::equal_calls::{Concern, Following, Follows};
 use crate::run::{Doubted, EffectState, Run, StepStatus, WaitReason};
 use crate::time::Timestamp;
 use crate::tool::ApprovalTerms;
@@ -86,8 +86,9 @@ impl Run {
 
     fn list_call(&mut self, workflow: StepIndex, step: StepIndex) {
         let concern = self.minds_equal_calls(step).then(|| self.concern(step));
-        let likeness = || Likeness::of(self.recorded_call(step)?);
-        let place = concern.flatten().and_then(|it| Some((likeness()?, it)));
+        let place = concern
+            .flatten()
+            .and_then(|it| Some((self.likeness(step)?, it)));
         if let Some(record) = self.record_mut(workflow) {
             record.equal_calls.list(step, place);
         }

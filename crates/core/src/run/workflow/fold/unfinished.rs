@@ -3,7 +3,7 @@
 use crate::event::{CallKind, Standing};
 use crate::ids::{RunId, StepIndex};
 use crate::model::AGENT;
-use crate::run::state::unfinished::{Unfinished, content_of};
+use crate::run::state::unfinished::Unfinished;
 use crate::run::state::workflows::Stage;
 use crate::run::{Run, StepStatus};
 
@@ -19,15 +19,18 @@ impl Run {
         }
     }
 
-    /// Whether a call was dropped or has failed, so that its caller has no result.
+    /// Whether a call was dropped or has failed, so that its caller has no result. That stays so if a retry has reopened
+    /// the call, until the function sends it again: a replay may give it up before that.
     pub(in crate::run::workflow) fn is_unfinished(&self, step: StepIndex) -> bool {
         self.is_left_unread(step)
-            || self.is_left_for_next_attempt(step)
+            || self
+                .call_state(step)
+                .is_some_and(|it| it.stage == Stage::Dormant)
             || self.status_of(step) == Some(StepStatus::Failed)
     }
 
-    /// Whether an at-most-once call may stand in a workflow, an agent, a plan or a wait for a run that has completed, or
-    /// may come to stand in one that runs.
+    /// Whether an at-most-once call may stand in a completed call with calls of its own, or in a run whose result has
+    /// come, or may come to stand in one that runs.
     pub(in crate::run::workflow) fn may_act_inside(&self, step: StepIndex) -> bool {
         if self.is_in_progress(step) {
             return self.has_calls_of_its_own(step) && self.last_attempt(step).0 > 0;
@@ -41,19 +44,20 @@ impl Run {
                 || self.has_calls_of_its_own(step) && may_have_acted())
     }
 
-    /// Whether the step is a function's call of a workflow, an agent or a plan.
+    /// Whether the step is a function's call of a workflow, an agent or a plan, or a local call that has made calls.
     fn has_calls_of_its_own(&self, step: StepIndex) -> bool {
         self.recorded_call(step).is_some_and(|call| {
             matches!(call.kind, CallKind::Workflow | CallKind::Plan)
                 || call.kind == CallKind::Tool && call.target.as_str() == AGENT
+                || (self.record_around(step)).is_some_and(|it| it.parents.contains(&call.id))
         })
     }
 
     fn track_start(&mut self, workflow: StepIndex, start: StepIndex, run: RunId) -> Option<()> {
         self.facts.workflows.has_started_runs = true;
-        let id = self.recorded_call(start)?.id.clone();
+        let likeness = self.likeness(start)?;
         let index = &mut self.record_mut(workflow)?.unfinished;
-        index.add_start(content_of(&id)?, start, run);
+        index.add_start(likeness, start, run);
         Some(())
     }
 
@@ -71,8 +75,7 @@ impl Run {
     }
 
     fn enter_unfinished(&mut self, workflow: StepIndex, step: StepIndex) -> Option<()> {
-        let (id, call) = (self.recorded_call(step)?.id.clone(), self.call_state(step)?);
-        let content = content_of(&id)?;
+        let (likeness, call) = (self.likeness(step)?, self.call_state(step)?);
         let contents = self.contents_of(step);
         let stands = self.strongest(&contents).map(|it| it.0).unwrap_or_default();
         let has_ended = call.stage == Stage::Ended;
@@ -81,7 +84,7 @@ impl Run {
         }
         let (end, seq) = (has_ended.then_some((call.ended, contents)), self.seq);
         let index = &mut self.record_mut(workflow)?.unfinished;
-        index.add((content, stands, seq), Unfinished { step, end });
+        index.add((likeness, stands, seq), Unfinished { step, end });
         Some(())
     }
 }

@@ -3,7 +3,8 @@
 //! Suppose that `checkout(7)` pays, and then fails or is dropped. A retry loop calls `checkout(7)` again. That is a new
 //! call with an empty record, so it would pay again. The same goes for an agent, a plan and a started run. So a new
 //! call looks for an earlier equal one that still runs after its drop, or has ended without a result within the last
-//! hour. What stands inside that one decides whether the new call is held, made with a warning, or simply made.
+//! hour. What stands inside that one decides whether the new call is held, made with a warning, or simply made. An
+//! *outer step*, a local call that has made calls, is never held.
 
 use std::collections::{BTreeMap, HashSet};
 
@@ -12,8 +13,9 @@ use crate::ids::StepIndex;
 use crate::limits;
 use crate::run::Run;
 use crate::run::effects::{Contents, Earlier, EffectState, Occasion, Ruling, Safeguard, may_begin};
+use crate::run::state::equal_calls::Likeness;
 use crate::run::state::started_runs::{has_key, is_start};
-use crate::run::state::unfinished::{Unfinished, content_of};
+use crate::run::state::unfinished::Unfinished;
 use crate::run::state::workflows::{Stage, Workflow};
 use crate::run::workflow::entry::{CutShort, Deciding};
 use crate::run::workflow::request::Request;
@@ -29,6 +31,14 @@ struct Obstacle {
     ruling: Ruling,
 }
 
+/// What follows for the new calls of an entry.
+#[derive(Default)]
+pub(in crate::run::workflow) struct Rulings {
+    pub(in crate::run::workflow) hold: Option<Divergence>,
+    /// The messages of `repeated_effect`, each with the earlier call that it is about.
+    warnings: Vec<(StepIndex, String)>,
+}
+
 impl Deciding<'_, '_> {
     /// Holds the function if one of its new calls would repeat a call with `reconcile` inside an earlier one, and warns
     /// if one would repeat another at-most-once call.
@@ -37,28 +47,11 @@ impl Deciding<'_, '_> {
         entry: &WorkflowEntry,
         requests: &[Option<Request>],
     ) -> Result<(), CutShort> {
-        let (run, record) = (&*self.run, self.record()?);
-        let (mut checked, mut warnings, mut held) = (HashSet::new(), Vec::new(), None);
-        for new in requests.iter().flatten() {
-            let is_new = new.refusal.is_none() && !record.ids.contains_key(&new.id);
-            let Some(content) = content_of(&new.id).filter(|_| is_new) else {
-                continue;
-            };
-            // Of many equal calls in one entry, only the first is checked.
-            if record.unfinished.is_empty() || !checked.insert(content) {
-                continue;
-            }
-            let obstacles = run.obstacles(record, new, content, self.cx.now);
-            let ruled = |ruling| obstacles.iter().filter(move |it| it.ruling == ruling);
-            held = run.hold_for(new, &Vec::from_iter(ruled(Ruling::Ask)));
-            if held.is_some() {
-                break;
-            }
-            let first = ruled(Ruling::Warn).next();
-            warnings.extend(first.map(|it| (it.call, run.warning_of_repeat(new, it))));
-        }
-        if let Some(divergence) = held {
-            return self.hold(divergence, entry);
+        let Rulings { hold, warnings } =
+            self.run
+                .rule_on_inside(self.record()?, requests, self.cx.now);
+        if let Some(divergence) = hold {
+            return self.hold_for_call(divergence, entry);
         }
         for (call, message) in warnings {
             if let Some(warning) = (self.run).warning(call, WarningKind::RepeatedEffect, &message) {
@@ -70,19 +63,49 @@ impl Deciding<'_, '_> {
 }
 
 impl Run {
-    /// The earlier calls with this content that a new one may repeat, each with what is inside it. Whether they do also
+    /// Compares these new calls with their unfinished equals, up to the first that is to be held.
+    pub(in crate::run::workflow) fn rule_on_inside(
+        &self,
+        record: &Workflow,
+        requests: &[Option<Request>],
+        now: Timestamp,
+    ) -> Rulings {
+        let mut rulings = Rulings::default();
+        if record.unfinished.is_empty() {
+            return rulings;
+        }
+        let is_new = |new: &&Request| new.refusal.is_none() && !record.ids.contains_key(&new.id);
+        let mut checked = HashSet::new();
+        for new in requests.iter().flatten().filter(is_new) {
+            // Of many equal calls in one entry, only the first is checked.
+            let Some(likeness) = Likeness::of(&new.id).filter(|it| checked.insert(*it)) else {
+                continue;
+            };
+            let obstacles = self.obstacles(record, new, likeness, now);
+            let ruled = |ruling| obstacles.iter().filter(move |it| it.ruling == ruling);
+            rulings.hold = self.hold_for(new, &Vec::from_iter(ruled(Ruling::Ask)));
+            if rulings.hold.is_some() {
+                break;
+            }
+            let first = ruled(Ruling::Warn).next();
+            (rulings.warnings).extend(first.map(|it| (it.call, self.warning_of_repeat(new, it))));
+        }
+        rulings
+    }
+
+    /// The earlier calls with this likeness that a new one may repeat, each with what is inside it. Whether they do also
     /// depends on the time, and on what the other runs among those contents have done.
     pub(in crate::run::workflow) fn unfinished_equals(
         &self,
         record: &Workflow,
-        content: &str,
+        likeness: Likeness,
     ) -> BTreeMap<StepIndex, Contents> {
         let mut found = BTreeMap::new();
-        for Unfinished { step, end } in record.unfinished.latest(content) {
+        for Unfinished { step, end } in record.unfinished.latest(likeness) {
             let Some(call) = record.calls.get(step) else {
                 continue;
             };
-            // An entry is outdated if its call has ended since, or if a retry of the run has reopened it.
+            // An entry is outdated if its call has ended since, or if the function has sent it again after a retry.
             match end {
                 Some((ended, contents)) if call.stage == Stage::Ended && call.ended == *ended => {
                     // The call that stood may have been settled as not done.
@@ -93,13 +116,15 @@ impl Run {
                         false => self.contents_of(*step),
                     });
                 }
-                None if call.stage != Stage::Ended && self.is_unfinished(*step) => {
-                    found.insert(*step, self.contents_of(*step));
+                _ if call.stage != Stage::Ended && self.is_unfinished(*step) => {
+                    found
+                        .entry(*step)
+                        .or_insert_with(|| self.contents_of(*step));
                 }
-                Some(_) | None => {}
+                _ => {}
             }
         }
-        let start = record.unfinished.latest_start(content);
+        let start = record.unfinished.latest_start(likeness);
         found.extend(start.map(|start| (start, self.contents_of(start))));
         found
     }
@@ -109,26 +134,40 @@ impl Run {
         &self,
         record: &Workflow,
         new: &Request,
-        content: &str,
+        likeness: Likeness,
         now: Timestamp,
     ) -> Vec<Obstacle> {
         let obstacle = |(call, contents): (StepIndex, Contents)| {
             let is_waived = !record.calls.get(&call)?.counts_against(&new.site);
-            let counts = !is_waived && self.is_recently_unfinished(record, call, now);
+            // For an outer step with a safeguard of its own, `equal_calls.rs` decides. The new call may join that one.
+            let is_guarded = self.is_outer_step(call)
+                && self.minds_equal_calls(call)
+                && self.effect_state(call).stands();
+            let counts =
+                !is_waived && !is_guarded && self.is_recently_unfinished(record, call, now);
             let (stands, inside) = counts.then(|| self.strongest(&contents)).flatten()?;
-            let ruling = may_begin(Occasion::EqualCallAround, as_earlier(stands));
+            let occasion = match self.is_outer_step(call) {
+                true => Occasion::EqualStepAround,
+                false => Occasion::EqualCallAround,
+            };
+            let ruling = may_begin(occasion, as_earlier(stands));
             Some(Obstacle {
                 call,
                 inside,
                 ruling,
             })
         };
-        let equals = self.unfinished_equals(record, content).into_iter();
+        let equals = self.unfinished_equals(record, likeness).into_iter();
         let mut obstacles = Vec::from_iter(equals.filter_map(obstacle));
         if !obstacles.is_empty() && is_start(new.kind, &new.site.target) && has_key(&new.input) {
             obstacles.clear();
         }
         obstacles
+    }
+
+    /// Whether one of the unfinished calls is a step that has made calls, and not the start of a run.
+    fn is_outer_step(&self, call: StepIndex) -> bool {
+        self.is_local(call) && self.started_run(call).is_none()
     }
 
     /// Whether a call was dropped and still runs, or has ended within the last hour by a drop or an error. For a start,
@@ -146,7 +185,10 @@ impl Run {
             }
             (Some(_), None) => (false, None),
         };
-        is_unfinished && ended_at.is_none_or(|at| now.since(at) <= limits::RECENT_EFFECT)
+        // Once it has held the function, it counts until a person lets the new call pass, however long that takes.
+        let has_held = (record.holds.last.as_ref()).is_some_and(|it| it.replaced.contains(&call));
+        let is_recent = ended_at.is_none_or(|at| now.since(at) <= limits::RECENT_EFFECT);
+        is_unfinished && (is_recent || has_held)
     }
 
     /// The hold of a new call, if there are any obstacles. One answer of a person is about all of them.
@@ -171,9 +213,12 @@ impl Run {
     }
 
     fn warning_of_repeat(&self, new: &Request, obstacle: &Obstacle) -> String {
+        let advice = match self.is_outer_step(obstacle.call) {
+            true => "put the loop around that call alone",
+            false => "give it reconcile, so that such a call is held",
+        };
         format!(
-            "{}, and an at-most-once call stands in {}; check whether its effect has happened twice, and give it \
-             reconcile, so that such a call is held",
+            "{}, and an at-most-once call stands in {}; check whether its effect has happened twice, and {advice}",
             self.describe_repeat(new, obstacle),
             self.where_it_stands(obstacle),
         )

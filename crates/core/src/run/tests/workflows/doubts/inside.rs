@@ -425,3 +425,80 @@ fn an_aborted_workflow_counts_like_a_dropped_one_although_it_goes_on() {
         assert_eq!(flow.status(INNER), StepStatus::Running);
     }
 }
+
+/// Answers the hold with `fail`, and retries the run after this many seconds.
+fn fail_and_retry(flow: &mut Flow, seconds: u64) {
+    flow.turn([answer("order:code", json!("fail"))]);
+    assert_eq!(flow.bench.run.status(), RunStatus::Failed);
+    flow.bench.wait(Duration::from_secs(seconds));
+    flow.turn([retry(json!({}))]);
+}
+
+#[test]
+fn a_retry_does_not_get_past_the_hold_for_a_started_run_however_late_it_comes() {
+    for seconds in [0, 7_200] {
+        let (mut flow, mut other) = (Flow::dropping(), having_paid(pay("ask")));
+        other.say(json!({"end": {}}));
+        flow.start_run("order", &start(1), &other);
+        flow.say(json!({"calls": [wait_for(&other)]}));
+        let again = json!({"drop": ["r.1"], "calls": [start(2)]});
+        assert_eq!(flow.fate_of(again, &[&other]), Fate::Held);
+        fail_and_retry(&mut flow, seconds);
+        assert_eq!(flow.fate(start(2), &[&other]), Fate::Held, "{seconds}");
+    }
+}
+
+#[test]
+fn a_dropped_workflow_counts_after_a_retry_until_it_is_continued() {
+    for (is_continued, fate) in [(false, Fate::Held), (true, Fate::Made)] {
+        let mut flow = checking_out(&checkout(1), &pay("ask"));
+        flow.say(json!({"drop": ["c.1"]}));
+        flow.say_as(INNER, json!({"results": [done("p")]}));
+        assert_eq!(flow.fate(checkout(2), &[]), Fate::Held);
+        fail_and_retry(&mut flow, 0);
+        if is_continued {
+            flow.say(json!({"calls": [checkout(1)]}));
+            flow.say_as(INNER, json!({"end": {}}));
+        }
+        assert_eq!(flow.fate(checkout(2), &[]), fate);
+    }
+}
+
+#[test]
+fn an_outer_step_that_has_paid_without_a_result_is_called_again_with_a_warning() {
+    for (payment, fate) in payments() {
+        let warned = if fate == Fate::Made {
+            fate
+        } else {
+            Fate::Warned
+        };
+        for (mut entry, fate) in [
+            (json!({"drop": ["o.1"]}), warned),
+            (json!({"aborted": ["o.1"], "cancel": ["o.1"]}), warned),
+            (
+                json!({"results": [done("p"), raised("o.1", "permanent")]}),
+                warned,
+            ),
+            (
+                json!({"results": [done("p"), done("o.1")], "drop": ["o.1"]}),
+                warned,
+            ),
+            (json!({"results": [done("p"), done("o.1")]}), Fate::Made),
+        ] {
+            let mut flow = Flow::dropping();
+            flow.say(json!({"calls": [local("o.1", "outer")]}));
+            flow.say(json!({"calls": [member(payment.clone(), "parent", "o.1")]}));
+            entry["calls"] = json!([local("o.2", "outer")]);
+            assert_eq!(flow.fate_of(entry.clone(), &[]), fate, "{payment} {entry}");
+        }
+    }
+}
+
+#[test]
+fn an_outer_step_that_is_joined_repeats_nothing() {
+    let mut flow = Flow::dropping();
+    flow.say(json!({"calls": [once("o.1", "outer")]}));
+    flow.say(json!({"calls": [member(pay("ask"), "parent", "o.1")]}));
+    flow.say(json!({"drop": ["o.1"], "calls": [once("o.2", "outer")]}));
+    assert_eq!(flow.warned("kind"), ["joined_call"]);
+}
