@@ -152,7 +152,7 @@ export function waiting({ kind, text, tool, model, origin, until, next_call_at: 
     signal: `Waits for the signal ${text}`,
     approval: `Needs approval: ${asked}`,
     ask: `Needs an answer: ${asked}`,
-    diverged: line("Held, since its code differs from what it has recorded", text),
+    diverged: line("Held until a person decides", text),
     outcome: line("A call is in doubt, and may have had its effect", text),
     paused: "Paused",
     gathering: "Gathers messages",

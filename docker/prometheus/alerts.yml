@@ -422,7 +422,7 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: "runs of {{ $labels.job }} are held"
-          description: "Their code does not make the calls that they have recorded."
+          description: "Their code may repeat an effect or skip a recorded call."
           command: "crane runs list --waiting-for diverged"
           runbook_url: "docs/alerts.md#cranerunisheld"
 

@@ -1,4 +1,4 @@
-// A workflow that is held because its code does not make the calls that it has recorded: both sides, and the choices.
+// A workflow that is held because it may repeat an effect or skip a recorded call: both sides, and the choices.
 
 import { isBound } from "../access.js";
 import { runLink } from "../address.js";

@@ -41,7 +41,8 @@ pub struct WorkflowEntry {
     /// Recorded calls that this attempt has not made: with `calls` the guarded ones, with `end` or `suspend` all.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub unreached: Vec<String>,
-    /// If the run would be held, only answer with the status `diverges`.
+    /// If the run would be held, only answer with the status `diverges`. With `rules` of 3 or more, a call that nothing
+    /// can let pass holds the run at once.
     #[serde(default, skip_serializing_if = "Not::not")]
     pub tentative: bool,
     /// New calls, and local calls that are to start.

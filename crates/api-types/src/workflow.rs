@@ -66,7 +66,7 @@ pub struct WorkflowTask {
     pub thread: Option<Box<crate::TaskThread>>,
 }
 
-/// Why a workflow is held: its code does not make the calls that it has recorded.
+/// Why a workflow is held: it may repeat an effect or skip a recorded call.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, ToSchema)]
 pub struct Divergence {
     /// What differs, for people.

@@ -22,7 +22,7 @@ impl<'a> From<&'a str> for Asker<'a> {
     }
 }
 
-/// What a person decides about a workflow that is held, because its code differs from its record.
+/// What a person decides about a workflow that is held, because it may repeat an effect or skip a recorded call.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Resolution {
     /// The function gets the result of the recorded call.

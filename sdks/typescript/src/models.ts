@@ -197,7 +197,7 @@ export interface components {
             /** @description The step of the source that `repeat` names for it. */
             via: string;
         };
-        /** @description Why a workflow is held: its code does not make the calls that it has recorded. */
+        /** @description Why a workflow is held: it may repeat an effect or skip a recorded call. */
         Divergence: {
             call?: components["schemas"]["DivergentCall"] | null;
             /** @description What the function has raised, if it has. */

@@ -5,6 +5,7 @@ from kit import eventually, python_worker
 from payments import Bank
 
 WORKFLOWS = """
+import asyncio
 import pathlib
 import crane
 
@@ -28,6 +29,15 @@ async def insist(tool: str, how: str) -> None:
             pass
 
 @crane.workflow
+async def hurry(ctx: crane.Flow, tool: str) -> None:
+    first = asyncio.ensure_future(settle(tool))
+    await ctx.signal("paying")
+    first.cancel()
+    await ctx.sleep(0.01)
+    # The SDK gives a branch a second to lift an objection of the guard, and this timeout is shorter.
+    await asyncio.wait_for(settle(tool), 0.9)
+
+@crane.workflow
 async def edited(tool: str, file: str, child: bool) -> None:
     await settle.options(child=child)(tool, pathlib.Path(file).read_text())
 
@@ -38,7 +48,7 @@ crane.serve()
 @pytest.fixture(scope="module", autouse=True)
 def worker(node, tmp_path_factory):
     with python_worker(tmp_path_factory.mktemp("worker"), WORKFLOWS, node.url, node.variables):
-        eventually(lambda: all(node.ask("GET", f"/tools/{name}").status == 200 for name in ("insist", "edited")))
+        eventually(lambda: all(node.ask("GET", f"/tools/{name}").status == 200 for name in ("insist", "hurry", "edited")))
         yield
 
 
@@ -60,6 +70,19 @@ def test_a_timeout_around_it_is_an_unknown_outcome(node):
         start(bank, "insist", how=how)
         bank.end()
     assert [how for how, bank in banks.items() if not is_held(bank)] == []
+
+
+def test_neither_a_short_timeout_nor_a_retry_gets_past_the_hold(node):
+    bank = Bank(node, reconcile="ask")
+    run = start(bank, "hurry")
+    payment = bank.take()
+    node.api("POST", f"/runs/{run}/signals/paying", {})
+    assert is_held(bank)
+    bank.end(payment, output=1)
+    node.api("POST", f"/runs/{run}/steps/hurry/answer", "fail")
+    node.until(run, "failed")
+    node.api("POST", f"/runs/{run}/retry", {})
+    assert is_held(bank)
 
 
 @pytest.mark.parametrize("has_paid", [True, False])

@@ -39,7 +39,7 @@ impl Incidents {
                 "the outcome of a call is unknown; check whether it had its effect"
             }
             Event::CodeDiverged(_) if run.traits().calls_tools => {
-                "a run is held, because its code does not make the recorded calls"
+                "a run is held, because it may repeat an effect or skip a recorded call"
             }
             _ => return,
         };

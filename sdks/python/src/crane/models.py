@@ -806,7 +806,7 @@ class CallCounts(StepCounts):
 
 class Divergence(BaseModel):
     """
-    Why a workflow is held: its code does not make the calls that it has recorded.
+    Why a workflow is held: it may repeat an effect or skip a recorded call.
     """
 
     model_config = ConfigDict(

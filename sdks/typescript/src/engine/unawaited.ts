@@ -85,6 +85,6 @@ export function claimHandled(promise: object): boolean {
 export function warnOfAbandoned({ scope, request, step }: Call): void {
   if (request.body?.isIdempotent !== false) return
   const problem = 'has had its effect, although its caller has stopped waiting for it'
-  const advice = 'await it, and limit the wait for its approval with approve: { timeout }'
+  const advice = 'check whether that effect is wanted, and await such a call to its end'
   warn(scope, 'abandoned_effect', `${nameOf(request)} ${problem}; ${advice}`, step)
 }

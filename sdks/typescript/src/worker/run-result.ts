@@ -75,9 +75,8 @@ export class RunResults {
   onHeld({ run_id, tool }: Task): void {
     // `run` shows the two calls.
     if (this.worker.isBorrowed || isReplayWorker()) return
-    this.worker.log(
-      `workflow ${tool} of run ${run_id} is held, since it differs from its record; see crane runs show ${run_id}`,
-    )
+    const why = 'it may repeat an effect or skip a recorded call'
+    this.worker.log(`workflow ${tool} of run ${run_id} is held, since ${why}; see crane runs show ${run_id}`)
   }
 
   onThrow({ run_id, tool }: Task, error: unknown): void {

@@ -192,7 +192,7 @@ class Host:
                 message = "step %s of run %s is still running, but its result no longer counts: %s"
                 log.warning(message, scope.step, attempt.task["run_id"], reason)
         if reason == "diverged" and "replay_of" not in attempt.task["workflow"]:
-            message = "run %s is held, because its code does not make the calls that it has recorded; see `crane waits`"
+            message = "run %s is held, because it may repeat an effect or skip a recorded call; see `crane waits`"
             log.warning(message, attempt.task["run_id"])
         if reason not in ("ended", "shutdown"):
             self.sender.skipped.watch(attempt)

@@ -142,5 +142,5 @@ def is_misuse(error: Exception) -> bool:
 def warn_of_abandoned(call: Call) -> None:
     """Warns of an at-most-once step that has succeeded in this process, although its caller has given it up."""
     problem = "has had its effect, but its caller has given it up and does not know that"
-    advice = "wait for its result, and give its approval a timeout in place of a race"
+    advice = "check whether that effect is wanted, and await such a call to its end"
     warn(call.scope, "abandoned_effect", f"{call.form.what} {problem}; {advice}", call.step)
