@@ -29,13 +29,18 @@ async def insist(tool: str, how: str) -> None:
             pass
 
 @crane.workflow
+async def linger(ctx: crane.Flow, tool: str) -> None:
+    await ctx.call(tool, {"cents": 70000})
+    await ctx.sleep("1h")
+
+@crane.workflow
 async def hurry(ctx: crane.Flow, tool: str) -> None:
-    first = asyncio.ensure_future(settle(tool))
-    await ctx.signal("paying")
+    first = asyncio.ensure_future(linger(tool))
+    await ctx.signal("paid")
     first.cancel()
     await ctx.sleep(0.01)
     # The SDK gives a branch a second to lift an objection of the guard, and this timeout is shorter.
-    await asyncio.wait_for(settle(tool), 0.9)
+    await asyncio.wait_for(linger(tool), 0.9)
 
 @crane.workflow
 async def edited(tool: str, file: str, child: bool) -> None:
@@ -75,10 +80,10 @@ def test_a_timeout_around_it_is_an_unknown_outcome(node):
 def test_neither_a_short_timeout_nor_a_retry_gets_past_the_hold(node):
     bank = Bank(node, reconcile="ask")
     run = start(bank, "hurry")
-    payment = bank.take()
-    node.api("POST", f"/runs/{run}/signals/paying", {})
-    assert is_held(bank)
-    bank.end(payment, output=1)
+    bank.end(output=1)
+    node.api("POST", f"/runs/{run}/signals/paid", {})
+    eventually(lambda: bank.waits("kind=diverged") or node.api("GET", f"/runs/{run}")["status"] == "failed")
+    assert bank.waits("kind=diverged")
     node.api("POST", f"/runs/{run}/steps/hurry/answer", "fail")
     node.until(run, "failed")
     node.api("POST", f"/runs/{run}/retry", {})
