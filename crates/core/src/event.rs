@@ -606,6 +606,14 @@ impl Event {
     /// The types of all events as users read them, each at its number on disk.
     pub const NAMES: &[&str] = <Self as VariantNames>::VARIANTS;
 
+    /// The completion of a step that takes an output from elsewhere, such as from a person, and so takes no time.
+    pub(crate) fn completed_with(output: Json) -> Self {
+        Self::StepCompleted {
+            output,
+            duration_us: 0,
+        }
+    }
+
     /// The failure of a run in which nothing was undone.
     pub fn run_failed(reason: FailureReason, error: Arc<str>) -> Self {
         Self::RunFailed {

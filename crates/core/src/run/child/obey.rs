@@ -125,7 +125,7 @@ impl Run {
             cx.decision.events.extend(warnings.into_iter().flatten());
             if order.command != Command::Undo && !self.must_restart(&order) {
                 for (step, output) in self.settled_for_retry() {
-                    cx.note(self.settled_completion(step, output));
+                    cx.note(self.about(step, Event::completed_with(output)));
                 }
             }
         }

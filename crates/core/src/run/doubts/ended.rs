@@ -8,7 +8,7 @@ use std::collections::BTreeSet;
 
 use super::answer::{Choice, check_size, read_answer};
 use super::records::{DoubtRecord, LateSettlement};
-use crate::event::{Event, Fact, Settled};
+use crate::event::Settled;
 use crate::expr::depth;
 use crate::ids::StepIndex;
 use crate::json::Json;
@@ -103,18 +103,6 @@ impl Run {
         }
         let with_output = |step| Some((step, self.settled_output(step)?.clone()));
         calls.into_iter().filter_map(with_output).collect()
-    }
-
-    /// The event that completes a reopened call or undo with the output that it was settled with.
-    pub(in crate::run) fn settled_completion(&self, step: StepIndex, output: Json) -> Fact {
-        let duration_us = 0;
-        self.about(
-            step,
-            Event::StepCompleted {
-                output,
-                duration_us,
-            },
-        )
     }
 
     /// The call that a signal names, if it has ended in doubt, whether or not it was settled since.

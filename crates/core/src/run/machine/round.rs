@@ -205,21 +205,8 @@ impl Run {
     /// The event that completes a stale step with its earlier output, unless the step has already begun in this round.
     pub(in crate::run) fn earlier_completion(&self, step: StepIndex) -> Option<Fact> {
         let has_begun = self.step(step)?.started_at.is_some();
-        let output = self
-            .facts
-            .undos
-            .earlier
-            .get(&step)
-            .filter(|_| !has_begun)?
-            .output
-            .clone()?;
-        Some(self.about(
-            step,
-            Event::StepCompleted {
-                output,
-                duration_us: 0,
-            },
-        ))
+        let earlier = self.facts.undos.earlier.get(&step).filter(|_| !has_begun)?;
+        Some(self.about(step, Event::completed_with(earlier.output.clone()?)))
     }
 
     /// The steps that a retry can release: completed at-most-once calls, and steps whose child runs may have some.

@@ -91,16 +91,13 @@ impl Run {
             if let Some(misfit) = self.misfit_of_result(step, output) {
                 return refuse(format!("step {id:?}: {misfit}"));
             }
-            let event = Event::StepCompleted {
-                output: output.clone(),
-                duration_us: 0,
-            };
+            let event = Event::completed_with(output.clone());
             events.push(event.of(step, state.attempt));
         }
         for (step, output) in self.settled_for_retry() {
             let id = self.name_of(step);
             if !options.repeat.contains(&id) && !options.assume.contains_key(&id) {
-                events.push(self.settled_completion(step, output));
+                events.push(self.about(step, Event::completed_with(output)));
             }
         }
         // A worker may still be executing a call that got no answer. Repeating it now could have the effect twice,

@@ -102,10 +102,7 @@ impl Run {
         cx.note(waiting.of(step, attempt));
         if self.thread().is_none() {
             // A fork or a replay is in no line, so it gets no messages beyond those that its source recorded.
-            let empty = Event::StepCompleted {
-                output: Json::from_trusted("[]"),
-                duration_us: 0,
-            };
+            let empty = Event::completed_with(Json::from_trusted("[]"));
             cx.note(empty.of(step, attempt));
         }
         Ok(())

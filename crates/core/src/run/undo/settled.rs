@@ -23,7 +23,8 @@ impl Run {
             return None;
         }
         if self.is_undone_by_settlement(call) {
-            return Some(self.settled_completion(undo, self.settled_output(undo)?.clone()));
+            let output = self.settled_output(undo)?.clone();
+            return Some(self.about(undo, Event::completed_with(output)));
         }
         // An output that the call's own body has returned since outweighs its settlement.
         let is_settled = self.late_settlement(call).is_some()

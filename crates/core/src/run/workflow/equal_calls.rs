@@ -147,14 +147,7 @@ impl Run {
             let attempt = self.last_attempt(step).next();
             let input = Json::null();
             cx.note(Event::StepStarted { input }.of(step, attempt));
-            let duration_us = 0;
-            cx.note(
-                Event::StepCompleted {
-                    output,
-                    duration_us,
-                }
-                .of(step, attempt),
-            );
+            cx.note(Event::completed_with(output).of(step, attempt));
             return true;
         }
         let failed = self
