@@ -43,7 +43,6 @@
 //! | file | holds |
 //! |---|---|
 //! | [`state`] | what a run remembers of doubts, and what others may ask about them |
-//! | [`transitions`] | which event may follow in which stage |
 //! | [`pauses`] | when the next look-up is due |
 //! | [`pending`] | a person's answer that has to pass a check first |
 //! | [`repeat`] | the look-up before a repeat |
@@ -74,7 +73,6 @@ mod records;
 mod repeat;
 mod settle;
 mod state;
-mod transitions;
 mod uncertain;
 mod unknown;
 
@@ -106,4 +104,3 @@ pub(super) use raise::{
 pub(super) use records::{Aftermaths, fold_aftermath, record_learned};
 pub(super) use settle::fold_call_settled;
 pub(super) use state::Doubts;
-pub(super) use transitions::{DoubtEvent, allows};

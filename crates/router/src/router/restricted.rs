@@ -154,8 +154,6 @@ fn forbidden(top: RunId, run: &Run, (call, why): (StepIndex, Uncertainty)) -> Ro
     let state = match why {
         Uncertainty::InDoubt => "is in doubt",
         Uncertainty::LateUndo => "is an undo that answered too late",
-        Uncertainty::UnknownOutcome => "has an unknown outcome",
-        Uncertainty::PossibleEffect => "may have had an effect",
         Uncertainty::UndoneUnanswered => {
             "got no answer, and may have had its effect after its undo"
         }

@@ -15,14 +15,10 @@ use crate::run::Run;
 #[doc(hidden)]
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Uncertainty {
-    /// It has `reconcile`, and is not settled.
+    /// It is in doubt, and is at most once or has stayed open.
     InDoubt,
     /// It is an at-most-once undo whose result came after the end of its attempt.
     LateUndo,
-    /// It is at most once, and got no answer.
-    UnknownOutcome,
-    /// It is at most once, and failed with an error that does not rule an effect out.
-    PossibleEffect,
     /// It got no answer, and was undone, possibly before it had its effect.
     UndoneUnanswered,
 }
@@ -76,12 +72,12 @@ impl Run {
         };
         let late = self.late_results().iter();
         let mut late = late.filter_map(|late| self.find(late.step.as_str()));
+        let mut doubts =
+            (self.calls_in_doubt().chain(self.unknown_calls())).chain(self.possible_effects());
         // If several kinds apply, the one that is listed first is reported.
         let first = [
-            (self.calls_in_doubt().next(), Uncertainty::InDoubt),
             (late.find(is_of_undo), Uncertainty::LateUndo),
-            (self.unknown_calls().next(), Uncertainty::UnknownOutcome),
-            (self.possible_effects().next(), Uncertainty::PossibleEffect),
+            (doubts.next(), Uncertainty::InDoubt),
             (
                 (self.undone_unanswered().chain(self.overtaken_steps())).next(),
                 Uncertainty::UndoneUnanswered,

@@ -3,37 +3,30 @@
 
 use crate::event::{AddedEvent, Record};
 use crate::ids::StepIndex;
-use crate::run::doubts::{self, DoubtEvent};
 use crate::run::state::equal_calls::Follows;
-use crate::run::{Run, StepStatus, effects, rewinds};
+use crate::run::{Run, StepStatus, doubts, effects, rewinds};
 
 impl Run {
     /// Whether this addition is valid in the run's current state. `step` is the step that it is about, if any.
-    pub(super) fn may_add(&self, addition: &AddedEvent, step: Option<StepIndex>) -> bool {
+    pub(in crate::run) fn may_add(&self, addition: &AddedEvent, step: Option<StepIndex>) -> bool {
         let status = step.and_then(|step| self.status_of(step));
         let fits = match addition {
             AddedEvent::ApprovalAsked(_) => status == Some(StepStatus::Waiting),
             AddedEvent::TextStopped { .. } | AddedEvent::GroundsNoted(_) => {
                 status == Some(StepStatus::Running)
             }
-            AddedEvent::ReconcileSet { .. } => doubts::allows(self, step, DoubtEvent::ReconcileSet),
-            AddedEvent::CallInDoubt { .. } => doubts::allows(self, step, DoubtEvent::CallInDoubt),
-            AddedEvent::ResultAssumed { .. } | AddedEvent::AssumptionRefused { .. } => {
-                doubts::allows(self, step, DoubtEvent::Assumption)
-            }
-            AddedEvent::LookUpRequested { .. } => {
-                doubts::allows(self, step, DoubtEvent::LookUpRequested)
-            }
-            AddedEvent::LookUpStarted { .. } => {
-                doubts::allows(self, step, DoubtEvent::LookUpStarted)
-            }
-            AddedEvent::LookUpEnded { .. } => doubts::allows(self, step, DoubtEvent::LookUpEnded),
-            AddedEvent::OutcomeAsked {} => doubts::allows(self, step, DoubtEvent::OutcomeAsked),
-            AddedEvent::CallSettled { .. } => doubts::allows(self, step, DoubtEvent::CallSettled),
-            AddedEvent::ChildReconciles {} => {
-                doubts::allows(self, step, DoubtEvent::ChildReconciles)
-            }
-            AddedEvent::ChildInDoubt {} => doubts::allows(self, step, DoubtEvent::ChildInDoubt),
+            AddedEvent::ReconcileSet { .. }
+            | AddedEvent::ChildReconciles {}
+            | AddedEvent::ChildInDoubt {} => status.is_some(),
+            // A call in doubt waits, so it cannot come into doubt twice.
+            AddedEvent::CallInDoubt { .. } => status == Some(StepStatus::Running),
+            AddedEvent::LookUpRequested { .. }
+            | AddedEvent::LookUpStarted { .. }
+            | AddedEvent::LookUpEnded { .. }
+            | AddedEvent::OutcomeAsked {}
+            | AddedEvent::ResultAssumed { .. }
+            | AddedEvent::AssumptionRefused { .. }
+            | AddedEvent::CallSettled { .. } => step.is_some_and(|step| self.doubt(step).is_some()),
             AddedEvent::CallDropped {} | AddedEvent::InterruptionAllowed {} => {
                 step.is_some_and(|step| self.call_state(step).is_some())
             }

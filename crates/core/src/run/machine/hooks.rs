@@ -108,7 +108,7 @@
 //! # `machine/additions.rs`: an added event is checked and folded
 //!
 //! * approvals: `note_terms`
-//! * doubts: `allows`, `fold_call_in_doubt`, `fold_call_settled`, `fold_child_in_doubt`, `fold_child_reconciles`,
+//! * doubts: `fold_call_in_doubt`, `fold_call_settled`, `fold_child_in_doubt`, `fold_child_reconciles`,
 //!   `fold_look_up_ended`, `fold_look_up_requested`, `fold_look_up_started`, `fold_outcome_asked`, `fold_reconcile_set`,
 //!   `fold_assumption_refused`, `fold_result_assumed`, `fold_aftermath`, `fold_doubt_outlives_run`
 //! * effects: `fold_other_run_seen`

@@ -147,10 +147,8 @@ async fn every_change_that_is_open_to_a_bound_caller_has_its_reason() {
 #[tokio::test(start_paused = true)]
 async fn an_uncertain_call_or_undo_at_any_depth_is_left_to_operators() {
     let (shop, customers) = Shop::with_customers(json!({})).await;
-    for (call, reason) in [
-        (unanswered(), "has an unknown outcome"),
-        (failing("transient"), "may have had an effect"),
-    ] {
+    let reason = "is in doubt";
+    for call in [unanswered(), failing("transient")] {
         for plan in [undone_by(&call), plan_of(call)] {
             for plan in [shop.nested(&plan).await, plan] {
                 let run = shop.failed(&plan).await;

@@ -312,3 +312,29 @@ fn a_late_success_puts_a_failed_call_in_doubt_again_until_it_is_assumed() {
         (EffectState::Done, vec![])
     );
 }
+
+#[test]
+fn only_a_running_call_comes_into_doubt_and_only_an_open_doubt_has_a_question() {
+    use crate::event::AddedEvent;
+
+    let doubt = AddedEvent::CallInDoubt {
+        error: ToolError::transient("lost"),
+        lost: false,
+        rewound: false,
+    };
+    for (flow, expected) in [
+        (paying(pay("ask")), [true, false]),
+        (in_doubt("ask"), [false, true]),
+    ] {
+        let (run, call) = (&flow.bench.run, flow.bench.index(PAY));
+        let events = [doubt.clone(), AddedEvent::OutcomeAsked {}];
+        assert_eq!(
+            events.each_ref().map(|it| run.may_add(it, Some(call))),
+            expected
+        );
+        assert_eq!(
+            events.each_ref().map(|it| run.may_add(it, None)),
+            [false; 2]
+        );
+    }
+}
