@@ -25,7 +25,7 @@ impl Runtime {
     /// With `withdrawn`, the record states that the run is not checked after all.
     ///
     /// # Errors
-    /// No such run, it has not ended or has neither an unknown outcome nor undos left, the comment is too long, there are too many
+    /// No such run, it has not ended or has neither a call in doubt nor undos left, the comment is too long, there are too many
     /// corrections, or the store fails.
     pub async fn mark_checked(
         &self,

@@ -46,7 +46,7 @@ pub(crate) struct MarkChecked {
     #[arg(long, value_name = "TEXT")]
     comment: Option<String>,
 
-    /// Withdraw the mark, so that `--unknown-outcomes` or `--failed-undos` lists the run again
+    /// Withdraw the mark, so that the calls in doubt and the failed undos of the run are listed again
     #[arg(long)]
     withdraw: bool,
 }
@@ -179,7 +179,7 @@ impl MarkChecked {
             withdraw,
         } = self;
         let state = match withdraw {
-            true => "not checked, and is listed by --unknown-outcomes or --failed-undos",
+            true => "not checked, and is listed again",
             false => "marked as checked",
         };
         let (target, check) = (one.place.find()?, NewOutcomeCheck { comment, withdraw });

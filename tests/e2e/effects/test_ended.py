@@ -105,6 +105,16 @@ def test_a_call_without_reconcile_is_settled_in_an_open_run_and_in_an_ended_one(
     assert node.until(ended, "completed")["result"] == 7
 
 
+def test_a_mark_takes_a_call_that_has_raised_off_the_list(node):
+    bank = Bank(node)
+    run = bank.failed(bank.start(), error=BROKEN)
+    node.crane("runs", "mark-checked", run)
+    assert bank.waits(ALL) == []
+    assert node.ask("POST", f"/runs/{run}/retry", {"refuse_unknown_outcomes": True}).status == 409
+    node.crane("runs", "mark-checked", run, "--withdraw")
+    assert [wait["run_id"] for wait in bank.waits(ALL)] == [run]
+
+
 def test_a_bulk_action_takes_them_only_on_request(node):
     bank = Bank(node)
     bank.failed(bank.start())

@@ -66,12 +66,14 @@ def test_unchecked_runs_stay_until_they_are_checked_erased_or_too_old(store, tmp
         site = Site(stack, tmp_path, store)
         node, bank = site.nodes[0], Bank(site.nodes[0])
         keyed = ("POST", "/runs", {"plan": {"steps": [bank.step]}}, {"idempotency-key": "claim-7"})
-        runs = {name: bank.failed(bank.start()) for name in ["checked", "withdrawn", "erased", "retried"]}
+        runs = {name: bank.failed(bank.start()) for name in ["checked", "withdrawn", "erased", "retried", "answered"]}
         runs["keyed"] = bank.failed(node.api(*keyed)["run_id"])
         runs["undo"] = bank.failed(bank.start_as_undo(), error=BROKEN)
         runs["contradicted"] = settled(node, is_contradicted=True)
         spared = list(runs)
         runs |= {"settled": settled(node, is_contradicted=False), "ordinary": ordinary(bank)}
+        runs |= {"raised": bank.failed(bank.start(), error=BROKEN), "assumed": bank.failed(bank.start())}
+        node.api("POST", f"/runs/{runs['assumed']}/steps/pay/answer", {"outcome": "assume", "output": 1})
         for withdraw in [False, True]:
             node.api("POST", f"/runs/{runs['withdrawn']}/mark-checked", {"withdraw": withdraw})
         # A search tells the store which runs it need not look at again.
@@ -80,6 +82,9 @@ def test_unchecked_runs_stay_until_they_are_checked_erased_or_too_old(store, tmp
         site.skip(8)
         site.has_only(runs, *spared)
         assert node.ask(*keyed).status == 200
+        asking = {wait["run_id"] for wait in bank.waits("kind=outcome&all_doubts=true")}
+        assert asking == {runs[name] for name in spared if name != "contradicted"}
+        node.api("POST", f"/runs/{runs['answered']}/steps/pay/answer", {"outcome": "fail"})
         for name in ["checked", "undo"]:
             node.api("POST", f"/runs/{runs[name]}/mark-checked")
         node.until(node.api("POST", f"/runs/{runs['erased']}/erase")["run_id"], "completed")

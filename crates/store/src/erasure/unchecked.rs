@@ -62,5 +62,5 @@ pub(crate) fn is_unchecked(id: RunId, events: &Encoded, receipts: &[(String, Str
     let latest = below(checks_key(&run)).max_by_key(|(number, _)| number.parse::<usize>().ok());
     run.outcome_checks =
         Vec::from_iter(latest.and_then(|(_, value)| serde_json::from_str(value).ok()));
-    run.needs_check() && run.outcomes_checked().is_none()
+    run.outlasts_retention() && run.outcomes_checked().is_none()
 }

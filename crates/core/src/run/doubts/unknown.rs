@@ -152,6 +152,13 @@ impl Run {
 
     /// Whether the run has ended with something that a person should look into, and can mark as checked.
     pub fn needs_check(&self) -> bool {
+        self.outlasts_retention() || self.status().is_ended() && !self.ended_doubts().is_empty()
+    }
+
+    /// Whether retention keeps the run longer, unless it is checked. A call that has only raised an error is no reason:
+    /// an outage can leave any number of those, and a replicated store that spares too many runs stops removing others.
+    #[doc(hidden)]
+    pub fn outlasts_retention(&self) -> bool {
         self.has_ended_with_unknown_calls() || self.has_undos_left()
     }
 }

@@ -42,8 +42,8 @@ pub enum Rejected {
     /// The run has no undo to repeat.
     #[error("the run has nothing left to undo")]
     NothingToUndo,
-    /// The run has no call whose outcome is unknown.
-    #[error("the run has no unknown outcome to mark as checked")]
+    /// The run has neither a call in doubt nor undos left.
+    #[error("the run has no call in doubt and no undo left to mark as checked")]
     NothingToCheck,
     /// The run can still get more calls whose outcome is unknown.
     #[error("the run has not ended; mark it as checked after its end")]

@@ -27,7 +27,7 @@ use crate::token::principal::Principal;
     request_body(content = Option<NewOutcomeCheck>, content_type = "application/json"),
     responses(
         (status = OK, body = Run, description = "The mark is saved, as the last of outcome_checks"),
-        (status = CONFLICT, body = crane_api_types::ApiError, description = "The run has not ended, has neither an unknown outcome nor undos left, or has 10 marks"),
+        (status = CONFLICT, body = crane_api_types::ApiError, description = "The run has not ended, has neither a call in doubt nor undos left, or has 10 marks"),
     ),
 )]
 pub(super) async fn post_mark_checked(

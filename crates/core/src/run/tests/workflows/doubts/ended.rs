@@ -153,6 +153,18 @@ fn a_retry_keeps_a_call_that_was_done_and_makes_one_that_was_not() {
 }
 
 #[test]
+fn every_ended_doubt_can_be_marked_and_only_an_unanswered_one_outlasts_retention() {
+    for (kind, is_kept) in [("timeout", true), ("transient", false)] {
+        let mut flow = failed_by(kind);
+        let state = |run: &Run| (run.needs_check(), run.outlasts_retention());
+        assert_eq!(state(&flow.bench.run), (true, is_kept), "{kind}");
+        flow.settle_late(PAY, fail());
+        assert_eq!(state(&flow.bench.run), (false, false), "{kind}");
+    }
+    assert!(!failed_by("permanent").bench.run.needs_check());
+}
+
+#[test]
 fn a_fork_is_still_guarded_against_a_call_that_was_done() {
     for (data, repeated) in [(assume(json!(7)), 1), (fail(), 0)] {
         let mut flow = failed_by("timeout");
