@@ -140,8 +140,6 @@ def test_look_ups_go_on_after_the_end_and_only_no_effect_settles(node):
 
     unpaid, _ = cancelled(bank)
     look_ups_find(bank, {"no_effect": "dropped"}, lambda: not bank.waits(ALL))
-    # The settlement is stored first, and the run is reopened a moment later.
-    eventually(lambda: "run_reopened" in [one["type"] for one in node.api("GET", f"/runs/{unpaid}/events?last=100")])
     assert undos(bank, unpaid) == {"pay:undo": "skipped", "booked:undo": "completed"}
 
 

@@ -36,8 +36,8 @@ impl Run {
             .then(|| self.count_undos())
             .filter(|counts| [counts.completed, counts.failed, counts.pending] != [0; 3])
             .map(|mut counts| {
-                // Undos that wait for a person's request were never tried, so they must not appear as failed.
-                if self.keeps_undos_back() {
+                // Undos that are still to come must not appear as failed.
+                if self.keeps_undos_back() || self.has_undos_to_resume() {
                     counts.pending += std::mem::take(&mut counts.failed);
                 }
                 counts

@@ -97,6 +97,12 @@ impl Run {
         is_released || is_only_recorded
     }
 
+    /// Whether the run has ended with undos that wait for a settlement, or for the reopening that follows one.
+    #[doc(hidden)]
+    pub fn has_kept_undos(&self) -> bool {
+        self.keeps_undos_back() && self.has_undos_left() || self.has_undos_to_resume()
+    }
+
     /// The child runs whose calls in doubt can keep this run's undos back, or which a repeat of undos would reopen.
     /// Each comes with whether it would be reopened.
     #[doc(hidden)]

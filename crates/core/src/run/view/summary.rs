@@ -105,7 +105,7 @@ impl<'a> Footer<'a> {
             code_version: run.code_version().map(|version| &**version),
             warnings: run.warnings().collect(),
             calls_in_doubt: addresses(run, run.calls_in_doubt()),
-            undos_kept_back: run.keeps_undos_back() && run.has_undos_left(),
+            undos_kept_back: run.has_kept_undos(),
             rewound: RewoundView::of(run),
             error: run.error.as_deref(),
             reason: run.failure,

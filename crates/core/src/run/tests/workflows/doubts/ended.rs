@@ -101,6 +101,13 @@ fn kept_undos_go_on_once_and_only_a_call_that_was_done_gets_one() {
         assert_eq!((flow.doubts(), flow.goes_on()), (vec![PAY.into()], false));
         flow.settle_late(PAY, data);
         assert_eq!((flow.doubts(), flow.goes_on()), (vec![], true));
+        // Until the run is reopened, a reader must not take it for over.
+        let view = flow.view();
+        assert_eq!(
+            view["undo"],
+            json!({"completed": 0, "failed": 0, "pending": 2})
+        );
+        assert_eq!(view["undos_kept_back"], true);
         assert_eq!(flow.undo_all(), undos);
         assert!(!flow.goes_on() && !flow.bench.run.has_undos_left());
 
