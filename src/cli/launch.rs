@@ -72,7 +72,7 @@ impl Launch {
             }
             let ended = Box::pin(self.follow(connection, run.run_id, from)).await?;
             let json = watch::shown(&connection.client, &ended, &run.node, self.shape).await?;
-            let children = watch::BlockingChildren::of(&ended, &connection.client).await;
+            let children = watch::ChildrenInDoubt::of(&ended, &connection.client).await;
             Ok((run, Some((ended, json, children))))
         });
         match (work.await, self.shape) {

@@ -4,6 +4,7 @@
 mod advice;
 mod answers;
 mod children;
+mod doubts;
 mod repeats;
 
 use crane_client::{Client, Error};
@@ -27,7 +28,8 @@ pub(super) use advice::{
     with_flags,
 };
 pub(super) use answers::{how_to_answer, how_to_decide, how_to_signal};
-pub(super) use children::BlockingChildren;
+pub(super) use children::ChildrenInDoubt;
+pub(super) use doubts::how_to_settle_all;
 pub(super) use repeats::{names, steps};
 
 /// The option that a command needs to execute a workflow in its own process.
@@ -124,12 +126,19 @@ pub(super) fn how_to_settle(id: RunId, step: &Address, option: &str) -> String {
     )
 }
 
-/// The commands that settle a call that has ended in doubt, which no answer can repeat.
-pub(super) fn how_to_settle_ended(id: RunId, step: &Address, option: &str) -> String {
+/// The commands that settle a call that has ended in doubt, which no answer can repeat. `output` is what it is likely to
+/// have returned.
+pub(super) fn how_to_settle_ended(
+    id: RunId,
+    step: &Address,
+    output: Option<&str>,
+    option: &str,
+) -> String {
+    let output = quoted_word(output.unwrap_or("JSON"));
     let (word, option) = (quoted_word(step), sender_option(option));
     let answer = format!("crane runs answer {id} {word}{option}");
     format!(
-        "if {step} had its effect: {answer} --assume JSON   (its output)\n\
+        "if {step} had its effect: {answer} --assume {output}   (its output)\n\
          if it had none, and can have none any more: {answer} --fail"
     )
 }
@@ -200,7 +209,7 @@ pub(super) async fn shown(
 pub(super) fn report(
     run: &Run,
     json: Option<&Json>,
-    children: &BlockingChildren,
+    children: &ChildrenInDoubt,
     target: &Target,
 ) -> Result<u8, Failure> {
     match (json, &run.result) {
@@ -215,11 +224,11 @@ pub(super) fn report(
     Ok(code_of(run))
 }
 
-/// Prints the calls of a run whose outcome is unknown, and how to continue if it has failed or was cancelled. `fork` is
+/// Prints the calls of a run that are in doubt, and how to continue if it has failed or was cancelled. `fork` is
 /// a fork that is known to repeat those calls.
 pub(super) fn advise(
     run: &Run,
-    children: &BlockingChildren,
+    children: &ChildrenInDoubt,
     target: &Target,
     fork: Option<(RunId, RunStatus)>,
 ) {
@@ -232,8 +241,14 @@ pub(super) fn advise(
     let is_hopeless = run.failure == Some(FailureReason::Planning);
     let can_retry =
         matches!(run.status(), RunStatus::Failed | RunStatus::Cancelled) && !is_hopeless;
-    print_unknown_calls(run, can_retry);
-    advice::print_unsettled_children(run, children, &target.option());
+    let doubts = how_to_settle_all(run, children, &target.option());
+    for doubt in &doubts {
+        output::note(&format!("warning: {doubt}"));
+    }
+    // A call that was made again after its doubt cannot be settled any more, even if a late result shows it was done.
+    let is_past_settling = |step| !run.has_ended_in_doubt(step);
+    let has_success = |step| !run.is_outcome_unknown(step);
+    print_unknown_calls(run, |step| is_past_settling(step) || has_success(step));
     if let Some((id, status)) = fork {
         output::note(&format!(
             "fork {id} has already been made to repeat {}, and is {}: crane runs show {id}{option}",
@@ -241,14 +256,16 @@ pub(super) fn advise(
             status.as_str()
         ));
     }
-    advice::print_undos_left(run, option);
+    advice::print_undos_left(run, children, option);
     if can_retry {
-        advice::print(run, children, option);
+        advice::print(run, !doubts.is_empty(), option);
     } else if run.status().is_ended() && run.unchecked_calls().next().is_some() {
-        let mark = mark_command(run.id, target);
-        output::note(&format!("When you have checked: {mark}"));
+        if run.unchecked_calls().any(is_past_settling) {
+            let mark = mark_command(run.id, target);
+            output::note(&format!("When you have checked: {mark}"));
+        }
         // A call whose late result contradicts its settlement has had its effect.
-        if fork.is_some() || !run.unknown_calls().all(|step| run.is_outcome_unknown(step)) {
+        if fork.is_some() || run.unknown_calls().any(has_success) {
             return;
         }
         let unknown = unknown_steps(run);
@@ -304,7 +321,7 @@ pub(super) fn undone(run: &Run) -> &'static str {
 
 /// What [`state`] adds to the status.
 pub(super) fn state_details(run: &Run) -> String {
-    let pending = match run.keeps_undos_back() {
+    let pending = match run.keeps_undos_back() || run.has_kept_undos() {
         true => "kept back from undoing",
         false if run.is_cleaning_up() => "to clean up",
         false => "to undo",

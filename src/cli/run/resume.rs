@@ -57,8 +57,8 @@ pub(super) async fn resume(
             shown.extend(watch::shown(client, run, local.name(), shape).await?);
         }
         let children = match runs.as_slice() {
-            [run] => watch::BlockingChildren::of(run, client).await,
-            _ => watch::BlockingChildren::default(),
+            [run] => watch::ChildrenInDoubt::of(run, client).await,
+            _ => watch::ChildrenInDoubt::default(),
         };
         Ok((runs, shown, children))
     });

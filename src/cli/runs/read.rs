@@ -107,7 +107,7 @@ pub(super) async fn show(Show { one, step, all }: Show) -> Result<u8, Failure> {
                 let text = show::run(&run, &status, &summary.scores, all)
                     + &Box::pin(waiting::whole_arguments(&run, client)).await?
                     + &decisions.text(all);
-                let children = watch::BlockingChildren::of(&run, client).await;
+                let children = watch::ChildrenInDoubt::of(&run, client).await;
                 Ok((run, text, fork, children, hints))
             });
             let (run, text, fork, children, hints) = read.await?;
@@ -209,7 +209,7 @@ pub(super) async fn watch(Watch { id, output, place }: Watch) -> Result<u8, Fail
         }
         let following = Box::pin(watch::join(client, run, &screen));
         let run = screen.watch(connection, following).await?;
-        let children = watch::BlockingChildren::of(&run, client).await;
+        let children = watch::ChildrenInDoubt::of(&run, client).await;
         Ok((
             watch::shown(client, &run, &node, output).await?,
             run,
@@ -225,7 +225,7 @@ pub(super) async fn result(Outcome { id, place, .. }: Outcome) -> Result<u8, Fai
     let read = id.read(&target, async |client, id| {
         let run = client.summary(id).await?;
         if run.unknown_outcome_count.is_some() {
-            watch::print_unknown_calls(&Box::pin(client.folded(id)).await?, false);
+            watch::print_unknown_calls(&Box::pin(client.folded(id)).await?, |_| true);
         }
         let result = match run.status {
             RunStatus::Completed => Some(client.result(id).await?.to_value()),

@@ -62,7 +62,7 @@ pub(crate) struct Approve {
 }
 
 #[derive(Debug, Args)]
-#[command(group(ArgGroup::new("given")))]
+#[command(group(ArgGroup::new("given").required(true)))]
 pub(crate) struct Answer {
     /// The run
     #[arg(value_name = "ID")]
@@ -74,7 +74,6 @@ pub(crate) struct Answer {
 
     /// The answer; for a held workflow keep, repeat or fail
     #[arg(long, value_name = "JSON", value_parser = answer, group = "given")]
-    #[arg(required_unless_present_any = ["assume", "repeat", "fail"])]
     data: Option<Value>,
 
     /// The call in doubt has had its effect, and completes with this output

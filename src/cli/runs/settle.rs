@@ -16,7 +16,7 @@ use crate::cli::failure::{FAILED, Failure};
 use crate::cli::format::Format;
 use crate::cli::session::Access;
 use crate::cli::target::Target;
-use crate::cli::watch;
+use crate::cli::watch::{self, ChildrenInDoubt};
 use crate::live::calls;
 use crate::output::one_line;
 
@@ -49,7 +49,11 @@ impl Settling {
             } else {
                 self.run.find(client).await?
             };
-            let (step, attempt) = self.call(&Box::pin(client.folded(id)).await?)?;
+            let before = Box::pin(client.folded(id)).await?;
+            if before.calls_in_doubt().next().is_none() && before.ended_doubts().is_empty() {
+                return Err(Box::pin(no_doubt(&before, client, &connection.option)).await);
+            }
+            let (step, attempt) = self.call(&before)?;
             let comment = self.comment.as_deref();
             let run = client
                 .settle(id, step.as_str(), attempt, &self.answer, comment)
@@ -153,16 +157,24 @@ impl Settling {
                 ([(step, attempt)], _) => {
                     return Ok((step.clone(), self.attempt.map_or(*attempt, Attempt)));
                 }
-                (_, Some(names)) => {
-                    format!("name one of the calls of run {id} that are in doubt: {names}")
-                }
-                (_, None) => format!(
-                    "no call of run {id} is in doubt; the run is {}",
-                    watch::state(run)
+                (_, names) => format!(
+                    "name one of the calls of run {id} that are in doubt: {}",
+                    names.unwrap_or_default()
                 ),
             },
         ))
     }
+}
+
+/// The refusal of an answer to a run that has no call in doubt. The user may have meant one in a child run.
+async fn no_doubt(run: &Run, client: &Client, option: &str) -> Failure {
+    let (id, state) = (run.id, watch::state(run));
+    let children = ChildrenInDoubt::anywhere_below(run, client).await;
+    let below = watch::how_to_settle_all(run, &children, option).join("\n");
+    Failure::failed(match below.is_empty() {
+        true => format!("no call of run {id} is in doubt; the run is {state}"),
+        false => format!("no call of run {id} itself is in doubt, but {below}"),
+    })
 }
 
 /// The run once the answer about this step is no longer being checked, or else when `patience` is over.

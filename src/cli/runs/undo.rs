@@ -13,7 +13,7 @@ use crate::cli::failure::{FAILED, Failure};
 use crate::cli::screen::terminal::Terminal;
 use crate::cli::session::Access;
 use crate::cli::supervised::WorkOptions;
-use crate::cli::watch;
+use crate::cli::watch::{self, ChildrenInDoubt};
 use crate::output::{self, one_line};
 
 #[derive(Debug, Args)]
@@ -68,7 +68,12 @@ impl Undo {
                 let run = follow_undos(connection, before).await?;
                 let has_failed = watch::has_failed_undos(&run);
                 if has_failed {
-                    watch::print_withheld_undos(&run, &connection.option);
+                    let (client, option) = (&connection.client, &connection.option);
+                    let children = Box::pin(ChildrenInDoubt::anywhere_below(&run, client)).await;
+                    for doubt in watch::how_to_settle_all(&run, &children, option) {
+                        output::note(&format!("warning: {doubt}"));
+                    }
+                    watch::print_withheld_undos(&run, &children, option);
                 }
                 Ok(Change {
                     code: if has_failed { FAILED } else { 0 },

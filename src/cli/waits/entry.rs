@@ -80,7 +80,7 @@ fn command(listed: &ListedWait, option: &str) -> String {
     let wait = &listed.wait;
     let (id, step) = (wait.run_id, &wait.step);
     match (&listed.outcome, wait.kind) {
-        (Some(call), _) if call.ended => watch::how_to_settle_ended(id, step, option),
+        (Some(call), _) if call.ended => watch::how_to_settle_ended(id, step, None, option),
         // `--repeat` is refused for a later attempt that it does not name.
         (Some(call), _) if call.attempt > 1 => {
             watch::how_to_settle(id, step, &format!("{option} --attempt {}", call.attempt))

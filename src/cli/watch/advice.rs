@@ -10,7 +10,7 @@ use crane_core::run::view::input_for_logs;
 use crane_core::tool::ErrorKind;
 use crane_core::{Address, Run, RunStatus, StepIndex, StepStatus};
 
-use super::{BlockingChildren, has_failed_undos, repeats};
+use super::{ChildrenInDoubt, has_failed_undos, repeats};
 use crate::cli::place::quoted_word;
 use crate::output;
 
@@ -18,29 +18,33 @@ use crate::output;
 const INPUT_CHARS: usize = 200;
 
 /// Prints what to do about the undos of an ended run that have failed or are kept back.
-pub(super) fn print_undos_left(run: &Run, option: &str) {
+pub(super) fn print_undos_left(run: &Run, children: &ChildrenInDoubt, option: &str) {
     let (id, undone) = (run.id, super::undone(run));
     if run.has_undos_left() && run.outcomes_checked().is_some() {
         output::note(&format!(
             "Not all steps were {undone}, but the run is marked as checked."
         ));
-    } else if run.keeps_undos_back() && run.has_undos_left() {
-        output::note("warning: the undos are kept back until the calls in doubt are settled");
-        let calls = run.ended_doubts().into_iter();
-        let calls = calls.filter(|step| run.reconcile(*step).is_some());
-        for step in calls.filter_map(|step| run.address(step)) {
-            output::note(&super::how_to_settle_ended(id, &step, option));
-        }
-        output::note(&format!(
-            "to look once more, and then run the undos: crane runs undo {id}{option}"
-        ));
+    } else if run.has_kept_undos() {
+        let mut runs = children.0.iter().chain([run]);
+        let is_waiting = runs.any(|run| {
+            let mut calls = run.ended_doubts().into_iter();
+            calls.any(|step| run.reconcile(step).is_some())
+        });
+        output::note(&match is_waiting {
+            true => {
+                "warning: the undos are kept back until the calls in doubt are settled".to_owned()
+            }
+            false => format!(
+                "warning: the undos are kept back; to run them: crane runs undo {id}{option}"
+            ),
+        });
     } else if let Some(advice) = undos_left_in_doubt(run, option) {
         output::note(&format!("warning: {advice}"));
     } else if has_failed_undos(run) {
         output::note(&format!(
             "warning: not all steps were {undone}; to try again: crane runs undo {id}{option}"
         ));
-        print_withheld_undos(run, option);
+        print_withheld_undos(run, children, option);
         for step in run
             .overtaken_steps()
             .into_iter()
@@ -78,42 +82,44 @@ fn undos_left_in_doubt(run: &Run, option: &str) -> Option<String> {
     })
 }
 
-/// Says which undos were not made because their calls are still in doubt, and what to do about them.
-pub(in crate::cli) fn print_withheld_undos(run: &Run, option: &str) {
-    let calls = run.ended_doubts().into_iter();
-    let withheld = calls.filter(|step| run.is_undo_withheld(*step));
-    for step in withheld.filter_map(|step| run.address(step)) {
+/// Says which undos of a run and its children were not made because their calls are still in doubt.
+pub(in crate::cli) fn print_withheld_undos(run: &Run, children: &ChildrenInDoubt, option: &str) {
+    let withheld = [run].into_iter().chain(&children.0).filter_map(|run| {
+        let calls = run.ended_doubts().into_iter();
+        repeats::names(run, calls.filter(|step| run.is_undo_withheld(*step)))
+    });
+    let withheld = Vec::from_iter(withheld).join(", ");
+    if !withheld.is_empty() {
         output::note(&format!(
-            "warning: {step} is still in doubt, so it was not undone\n{}\nto undo it all the same: crane runs undo {}{option} --anyway",
-            super::how_to_settle_ended(run.id, &step, option),
+            "to undo {withheld} although in doubt: crane runs undo {}{option} --anyway",
             run.id
         ));
     }
 }
 
-/// Prints how to continue a run that has failed or was cancelled, and what a retry may do twice. `option` holds the
-/// command-line options with which a suggested command reaches the same server or data directory.
-pub(super) fn print(run: &Run, children: &BlockingChildren, option: &str) {
-    for warning in children.warnings(option) {
-        output::note(&warning);
-    }
-    if !children.is_empty() {
-        output::note("A retry of this run fails again until that is done. Afterwards:");
-    }
+/// Prints how to continue a run that has failed or was cancelled, and what a retry may do twice. `follows_doubts` says that
+/// the commands for its calls in doubt were printed. `option` holds the command-line options with which a suggested
+/// command reaches the same server or data directory.
+pub(super) fn print(run: &Run, follows_doubts: bool, option: &str) {
     for warning in repeats::warnings(run) {
         output::note(&format!("warning: {warning}"));
     }
-    if let Some(advice) = unknown_outcomes(run, option) {
-        output::note(&format!("warning: {advice}"));
-        return;
-    }
-    let unanswered: Vec<String> = run.unanswered().map(|step| step.to_string()).collect();
+    let is_repeatable =
+        |step: &Address| (run.find(step.as_str())).is_some_and(|it| !run.has_ended_in_doubt(it));
+    let unanswered = Vec::from_iter(
+        run.unanswered()
+            .filter(is_repeatable)
+            .map(|step| step.to_string()),
+    );
     if !unanswered.is_empty() {
         output::note(&format!(
             "warning: the last call of {} got no answer and may have had its effect; a retry sends it \
              again with the same idempotency key",
             unanswered.join(", ")
         ));
+    }
+    if follows_doubts {
+        output::note("Settle the calls in doubt before you go on.");
     }
     output::note(&next_command(run, option));
     if run.thread().is_some() && run.joined().is_none() {
@@ -122,10 +128,10 @@ pub(super) fn print(run: &Run, children: &BlockingChildren, option: &str) {
 }
 
 /// Warns of each call whose outcome is unknown. A run can complete with such calls.
-/// With `can_retry`, it leaves out those that the advice for a retry names.
-pub(in crate::cli) fn print_unknown_calls(run: &Run, can_retry: bool) {
-    let named: Vec<Address> = run.unanswered().filter(|_| can_retry).collect();
-    let warnings = run.unchecked_calls().filter_map(|step| {
+/// It leaves out those for which `is_wanted` is false.
+pub(in crate::cli) fn print_unknown_calls(run: &Run, is_wanted: impl Fn(StepIndex) -> bool) {
+    let calls = run.unchecked_calls().filter(|step| is_wanted(*step));
+    let warnings = calls.filter_map(|step| {
         let address = run.address(step)?;
         if !run.is_outcome_unknown(step) {
             return Some(format!(
@@ -133,9 +139,6 @@ pub(in crate::cli) fn print_unknown_calls(run: &Run, can_retry: bool) {
                  check what has happened{}",
                 input_line(run, step).unwrap_or_default()
             ));
-        }
-        if named.contains(&address) {
-            return None;
         }
         let tool = output::one_line(run.tool(step)?.as_str(), usize::MAX);
         Some(format!(
@@ -148,19 +151,6 @@ pub(in crate::cli) fn print_unknown_calls(run: &Run, can_retry: bool) {
         output::note(&warning);
     }
     print_late_results(run);
-}
-
-/// Warns of each child run that has ended with a call in doubt. Its parent may have gone on. The `blocking` children
-/// have advice of their own.
-pub(super) fn print_unsettled_children(run: &Run, blocking: &BlockingChildren, option: &str) {
-    let steps = run.steps_with_unsettled_child();
-    let children = steps.filter_map(|step| run.address(step).zip(run.child(step)));
-    for (step, child) in children.filter(|(_, child)| !blocking.contains(*child)) {
-        output::note(&format!(
-            "warning: the child run of step {step} ended with a call in doubt, which may have had its \
-             effect: crane runs show {child}{option}"
-        ));
-    }
 }
 
 /// Prints the results that calls reported after their attempts had already ended.
@@ -185,17 +175,19 @@ pub(in crate::cli) fn print_late_results(run: &Run) {
     }
 }
 
-/// The option of a retry that takes the late output of a step, if its last attempt has one. `OUTPUT` stands for one that
-/// is too long, or cannot be printed as it is.
-fn assume_late(run: &Run, step: &str) -> Option<String> {
-    let attempt = run.step(run.find(step)?)?.attempt;
-    let mut results = run
-        .late_results()
-        .iter()
-        .filter(|late| late.error.is_none());
-    let late = results.find(|late| late.step.as_str() == step && late.attempt == attempt)?;
+/// The late output of a step's last attempt, if it has one. The inner value is `None` if that is too long, or cannot be
+/// printed as it is.
+pub(super) fn late_output(run: &Run, step: StepIndex) -> Option<Option<&str>> {
+    let (address, attempt) = (run.address(step)?, run.step(step)?.attempt);
+    let mut results = run.late_results().iter().filter(|it| it.error.is_none());
+    let late = results.find(|late| late.step == address && late.attempt == attempt)?;
     let text = late.output.as_ref().map(|output| output.as_str());
-    let text = text.filter(|text| output::one_line(text, INPUT_CHARS) == **text);
+    Some(text.filter(|text| output::one_line(text, INPUT_CHARS) == **text))
+}
+
+/// The option of a retry that takes the late output of a step, if it has one.
+fn assume_late(run: &Run, step: &str) -> Option<String> {
+    let text = late_output(run, run.find(step)?)?;
     Some(format!(
         "--assume {}={}",
         quoted_word(step),
@@ -214,7 +206,7 @@ pub(in crate::cli) fn returned_undo(run: &Run) -> Option<Address> {
 }
 
 /// A further line with the input of a call, by which a person finds its effect.
-fn input_line(run: &Run, step: StepIndex) -> Option<String> {
+pub(super) fn input_line(run: &Run, step: StepIndex) -> Option<String> {
     let input = input_for_logs(run, step)?;
     let input = output::one_line(input.as_str(), INPUT_CHARS);
     Some(format!("\nThe input of {}: {input}", run.address(step)?))
@@ -330,7 +322,7 @@ fn same_budget(run: &Run) -> String {
     }
 }
 
-/// How to continue after calls whose outcome is unknown, if a retry would repeat any.
+/// What a refused retry has to name, if it would repeat calls whose outcome is unknown.
 pub(in crate::cli) fn unknown_outcomes(run: &Run, option: &str) -> Option<String> {
     // `Run::unknown_outcomes` needs the leases of workers, which the events of the API leave out.
     let unknown = Vec::from_iter(run.unknown_calls());

@@ -72,7 +72,7 @@ fn outermost(run: &Run, step: StepIndex) -> Option<StepIndex> {
     run.find(run.address(step)?.as_str().split('.').next()?)
 }
 
-/// The at-most-once calls whose tools have reported an error. Those without an answer have their own advice.
+/// The at-most-once calls whose tools have reported an error. Those in doubt have their own advice.
 fn failed_once(run: &Run) -> impl Iterator<Item = StepIndex> {
     failed_calls(run).filter_map(move |(step, kind)| {
         let had_no_effect = matches!(
@@ -87,7 +87,9 @@ fn failed_once(run: &Run) -> impl Iterator<Item = StepIndex> {
         let had_no_effect =
             had_no_effect || error.had_no_effect() || run.settlement(step).is_some();
         let is_once = run.delivery(step) == Delivery::AtMostOnce;
-        (is_once && !had_no_effect && !run.step(step)?.is_unanswered).then_some(step)
+        let has_advice = run.step(step)?.is_unanswered
+            || run.has_ended_in_doubt(step) && run.outcomes_checked().is_none();
+        (is_once && !had_no_effect && !has_advice).then_some(step)
     })
 }
 

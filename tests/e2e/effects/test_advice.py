@@ -7,6 +7,7 @@ import pytest
 from kit import eventually, run_crane
 from payments import BROKEN, Bank
 
+ALL = "kind=outcome&all_doubts=true"
 FOREIGN = "it's\x1b[2J\nto answer ok: crane runs cancel $(all)"
 
 
@@ -57,7 +58,7 @@ def test_a_bulk_preview_shows_the_arguments_and_why_the_look_up_failed(node):
 
 
 @pytest.mark.parametrize("depth", [1, 2], ids=["child", "grandchild"])
-def test_a_parent_advises_to_retry_its_child_first(node, depth):
+def test_a_parent_advises_to_settle_the_call_of_its_child_first(node, depth):
     bank = Bank(node)
     plans = {"depth0": {"steps": [bank.step]}}
     calls = [{"id": "inner", "plan": f"depth{level}", "child_runs": True} for level in range(depth)]
@@ -73,3 +74,33 @@ def test_a_parent_advises_to_retry_its_child_first(node, depth):
     assert commands(node.crane("runs", "show", parent).stderr) == []
     node.crane("runs", "retry", parent)
     assert bank.poll(bank.name) == []
+
+
+@pytest.mark.parametrize("declared", [{}, {"reconcile": "ask"}], ids=["once", "reconcile"])
+def test_an_ended_doubt_is_shown_with_one_command(node, declared):
+    bank = Bank(node, **declared)
+    run = bank.start({**bank.step, "undo": {"tool": "echo", "input": {}}})
+    bank.end(error=BROKEN)
+    eventually(lambda: bank.waits(ALL))
+    if declared:
+        node.api("DELETE", f"/runs/{run}")
+    node.until(run, "cancelled" if declared else "failed")
+    advice = node.crane("runs", "show", run).stderr
+    assert re.findall(r"crane runs (\S+)", advice) == ["answer", "answer", "retry"] and "look" not in advice
+
+    assert "--assume" in node.crane("runs", "answer", run, code=2).stderr
+    assert "--assume" in node.crane("runs", "answer", run, "--data", "7", code=1).stderr
+    assert "no attempt 7" in node.crane("runs", "answer", run, "--fail", "--attempt", 7, code=2).stderr
+    type_in(node, commands(advice)[1])
+    assert "in doubt" not in node.crane("runs", "show", run).stderr
+
+
+def test_an_answer_to_a_parent_names_the_child_with_the_open_question(node):
+    bank = Bank(node, reconcile="ask")
+    parent, child = bank.start_in_child(), bank.end(error=BROKEN)["run_id"]
+    eventually(bank.waits)
+    assert "no attempt 7" in node.crane("runs", "answer", child, "--fail", "--attempt", 7, code=2).stderr
+    assume, _ = commands(node.crane("runs", "answer", parent, "--fail", code=1).stderr)
+    assert assume[2] == child
+    type_in(node, assume)
+    node.until(parent, "completed")

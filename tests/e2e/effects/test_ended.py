@@ -82,6 +82,7 @@ def test_it_is_listed_only_on_request_and_an_answer_lets_the_undos_go_on(store):
 def test_a_parent_goes_on_when_the_call_of_its_child_is_settled(node):
     bank = Bank(node, reconcile="ask")
     run, child = cancelled(bank, in_child=True)
+    assert f"crane runs answer {child} pay" in node.crane("runs", "answer", run, "--fail", code=1).stderr
     node.crane("runs", "answer", child, "--fail")
     assert (undos(bank, run), undos(bank, child)) == ({"booked:undo": "completed"}, {"pay:undo": "skipped"})
 
@@ -152,7 +153,8 @@ def test_undo_withholds_the_refund_of_a_call_that_its_look_up_does_not_find(node
     )
     assert refused.status == 409 and paying in refused.text and "calls_in_doubt" in refused.text
 
-    undo_while_look_ups_find(bank, nothing, lambda: node.crane("runs", "undo", run, code=1))
+    said = undo_while_look_ups_find(bank, nothing, lambda: node.crane("runs", "undo", run, code=1)).stderr
+    assert f"crane runs answer {paying} pay" in said and f"crane runs undo {run}" in said
     assert (undos(bank, run)["booked:undo"], undos(bank, paying)["pay:undo"]) == ("completed", "failed")
     agree = (
         (lambda: on_terminal(node, "y", "runs", "undo", run))

@@ -70,7 +70,7 @@ def test_a_child_is_found_although_its_parent_has_gone_on(node):
     node.api("DELETE", f"/runs/{child}")
     node.until(parent, "completed")
     assert bank.runs("unknown_outcomes=true") == [child]
-    assert f"its effect: crane runs show {child}" in node.crane("runs", "show", parent).stderr
+    assert f"its effect: crane runs answer {child} pay" in node.crane("runs", "show", parent).stderr
     request = {"action": "retry", "filter": {"label": bank.label, "unknown_outcomes": True}}
     assert node.api("POST", "/runs/bulk?preview", request)["count"] == 0
     node.crane("runs", "mark-checked", child)

@@ -32,7 +32,7 @@ fn suggests_assume_or_repeat_when_a_worker_is_lost() {
     );
     node.follow(&id, "").frames();
     let shown = home.crane(&format!("runs show last --server http://{}", node.address));
-    assert_notes(&shown, 0, "--assume a=OUTPUT");
+    assert_notes(&shown, 0, &format!("crane runs answer {id} a "));
     assert_notes(&shown, 0, "The input of a: ");
 }
 
@@ -72,7 +72,7 @@ fn warns_of_an_unknown_outcome_when_the_run_completes() {
     node.follow(&id, "").frames();
     let shown = home.crane(&format!("runs show last --server http://{}", node.address));
     assert!(shown.stdout.contains("status     completed"), "{shown:?}");
-    assert_notes(&shown, 0, "the outcome of step a is unknown");
+    assert_notes(&shown, 0, "step a is in doubt");
     assert!(shown.stdout.contains("  unknown  "), "{shown:?}");
     let run = node.get(&format!("/runs/{id}")).json();
     assert_eq!(run["unknown_outcomes"], json!(["a"]));
@@ -101,7 +101,7 @@ fn forks_an_unknown_outcome_only_when_it_is_named() {
     on_both(|home| {
         home.file("p.yaml", PAYMENT);
         let crane = |line: &str| home.crane(line);
-        assert_notes(&crane("run p.yaml"), 0, "step pay is unknown");
+        assert_notes(&crane("run p.yaml"), 0, "step pay is in doubt");
         assert_notes(&crane("runs retry last --repeat pay"), 1, "crane runs fork");
         let preview = crane("runs fork last --preview");
         assert!(preview.stdout.contains("is unknown: pay"), "{preview:?}");
@@ -114,7 +114,7 @@ fn forks_an_unknown_outcome_only_when_it_is_named() {
         let stray = crane(&format!("{repeat} --repeat mail"));
         assert_notes(&stray, 2, "invalid --repeat mail");
         assert_eq!(crane("runs list -o ids").stdout.lines().count(), 1);
-        assert_notes(&crane(&repeat), 0, "step pay is unknown");
+        assert_notes(&crane(&repeat), 0, "step pay is in doubt");
     });
 }
 
@@ -131,7 +131,7 @@ fn repeats_a_call_in_a_second_fork_only_with_a_new_key() {
         let show = || crane(&format!("runs show {source}"));
         assert_notes(&show(), 0, "crane runs fork");
         let forked = fork("");
-        assert_notes(&forked, 0, "step pay is unknown");
+        assert_notes(&forked, 0, "step pay is in doubt");
         assert_notes(&forked, 0, &format!("mark-checked {source}"));
         let first = ids().replace(&source, "");
         let made = format!("fork {} has already been made", first.trim());
@@ -142,7 +142,7 @@ fn repeats_a_call_in_a_second_fork_only_with_a_new_key() {
         assert_notes(&fork(""), 0, &made);
         assert_notes(&fork(" --label a=b"), 1, &made);
         assert_eq!(ids().lines().count(), 2);
-        assert_notes(&fork(" --key second"), 0, "step pay is unknown");
+        assert_notes(&fork(" --key second"), 0, "step pay is in doubt");
         assert_notes(&fork(" --key second"), 0, "has already been made");
         assert_eq!(ids().lines().count(), 3);
     });
@@ -155,7 +155,7 @@ fn stops_listing_an_unknown_outcome_when_it_is_checked() {
         home.file("p.yaml", PAYMENT);
         // On a data directory, each command is a restart.
         let crane = |line: &str| home.crane(line);
-        assert_notes(&crane("run p.yaml"), 0, "crane runs mark-checked");
+        assert_notes(&crane("run p.yaml"), 0, "crane runs answer");
         assert_ne!(crane("runs list --unknown-outcomes -o ids").stdout, "");
         let marked = crane("runs mark-checked last --comment unpaid");
         assert!(marked.stdout.contains("marked as checked"), "{marked:?}");

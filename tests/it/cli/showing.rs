@@ -113,7 +113,7 @@ fn a_retry_of_an_unknown_outcome_needs_an_answer() {
         let plan = home.file("p.yaml", plan);
         let ended = home.crane(&format!("run {plan}"));
         assert_eq!(ended.code, Some(1), "{ended:?}");
-        assert!(ended.stderr.contains("--assume pay=OUTPUT"), "{ended:?}");
+        assert!(ended.stderr.contains("step pay is in doubt"), "{ended:?}");
         let refused = home.crane("runs retry last");
         assert_eq!(refused.code, Some(1), "{refused:?}");
         assert!(refused.stderr.contains("--repeat pay"), "{refused:?}");

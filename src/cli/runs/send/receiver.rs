@@ -225,6 +225,9 @@ impl Message {
             [] if run.calls_in_doubt().next().is_some() => Err(Failure::failed(format!(
                 "run {id} has a call in doubt; decide with `crane runs answer` and --assume JSON, --repeat or --fail"
             ))),
+            [] if !run.ended_doubts().is_empty() => Err(Failure::failed(format!(
+                "run {id} has a call in doubt; decide with `crane runs answer` and --assume JSON or --fail"
+            ))),
             [] => {
                 let status = run.status().as_str();
                 Err(Failure::failed(format!(
