@@ -6,6 +6,7 @@ mod children;
 mod commands;
 mod concurrency;
 mod digests;
+mod doubt_count;
 mod doubts;
 mod erasing;
 mod evaluations;
@@ -95,6 +96,7 @@ pub struct Runtime {
     node: Mailbox<NodeMsg>,
     prober: Arc<Prober>,
     scraper: Arc<StoreScraper>,
+    doubt_count: Arc<doubt_count::DoubtCount>,
     /// A permit for each fork whose source is being read.
     forks: Arc<tokio::sync::Semaphore>,
     origins: Arc<people::Origins>,
@@ -174,6 +176,7 @@ impl Runtime {
             node,
             prober: Arc::default(),
             scraper: Arc::default(),
+            doubt_count: Arc::default(),
             forks: Arc::new(tokio::sync::Semaphore::new(limits::PARALLEL_FORKS)),
             origins: Arc::default(),
             fatal,

@@ -59,11 +59,11 @@ async fn count(services: Arc<Services>) -> Result<(), Error> {
 
 /// Allows one request at a time, so that requests do not pile up at a store that hangs.
 #[derive(Debug, Default)]
-struct SingleFlight(Arc<tokio::sync::Mutex<()>>);
+pub(crate) struct SingleFlight(Arc<tokio::sync::Mutex<()>>);
 
 impl SingleFlight {
     /// Returns `None` after [`limits::SCRAPE_WAIT`]. A request that has begun goes on, and serves the next scrape.
-    async fn run<T: Send + 'static>(
+    pub(crate) async fn run<T: Send + 'static>(
         &self,
         request: impl Future<Output = T> + Send + 'static,
     ) -> Option<T> {

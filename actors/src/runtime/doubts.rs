@@ -2,6 +2,7 @@
 //! undone. The run's actor decides none of this, since the run may have ended. Each request reads the run with its
 //! [records](crate::workers::doubt_records), and adds one.
 
+use std::collections::BTreeMap;
 use std::pin::pin;
 use std::sync::Arc;
 
@@ -142,23 +143,24 @@ impl Runtime {
         Ok(())
     }
 
-    /// Of runs that the store lists as in doubt, those that do have a call in doubt to show.
+    /// Of runs that the store lists as in doubt, those that do have calls in doubt to show, each with their number.
     ///
     /// # Errors
     /// When the store fails.
     #[doc(hidden)]
-    pub async fn with_doubts(&self, runs: Vec<RunId>) -> Result<Vec<RunId>, ReadError> {
+    pub async fn with_doubts(&self, runs: Vec<RunId>) -> Result<BTreeMap<RunId, usize>, ReadError> {
         let reads = stream::iter(runs).map(|id| async move {
             // Reading a run from memory never yields, and callers read thousands.
             tokio::task::yield_now().await;
             Box::pin(self.load(id)).await
         });
         let mut reads = pin!(reads.buffered(limits::PARALLEL_READS));
-        let (mut found, mut certain) = (Vec::new(), Vec::new());
+        let (mut found, mut certain) = (BTreeMap::new(), Vec::new());
         while let Some(read) = reads.next().await {
             match read {
                 Ok(Some(run)) if !run.all_doubts().is_empty() => {
-                    found.extend(run.traits().unlisted.is_none().then_some(run.id));
+                    let is_listed = run.traits().unlisted.is_none();
+                    found.extend(is_listed.then(|| (run.id, run.all_doubts().len())));
                 }
                 // A busy run is about to change, and an older node may not tell PostgreSQL of that at once.
                 Ok(Some(run)) if !run.may_need_check() && run.rest() != Rest::Busy => {

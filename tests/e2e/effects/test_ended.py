@@ -116,6 +116,23 @@ def test_a_mark_takes_a_call_that_has_raised_off_the_list(node):
     assert [wait["run_id"] for wait in bank.waits(ALL)] == [run]
 
 
+def test_metrics_count_them_only_on_request():
+    with nodes_on("embedded") as [node]:
+        bank, asking = Bank(node), Bank(node, reconcile="ask")
+        ended = bank.failed(bank.start(), error=BROKEN)
+        asking.start(asking.step, {**asking.step, "id": "other"})
+        for _ in range(2):
+            asking.end(error=BROKEN)
+
+        def scrape(query):
+            return node.ask("GET", f"{node.url}/metrics{query}").text
+
+        eventually(lambda: "\ncrane_calls_in_doubt 3\n" in scrape("?all_doubts=true"))
+        assert "crane_calls_in_doubt" not in scrape("") and 'crane_waits{kind="outcome"} 2' in scrape("")
+        node.crane("runs", "answer", ended, "--fail")
+        eventually(lambda: "\ncrane_calls_in_doubt 2\n" in scrape("?all_doubts=true"))
+
+
 def test_a_bulk_action_takes_them_only_on_request(node):
     bank = Bank(node)
     bank.failed(bank.start())

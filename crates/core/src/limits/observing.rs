@@ -84,6 +84,9 @@ pub const AUDIT_FLUSH: Duration = Duration::from_millis(500);
 
 /// How long a scrape of the metrics waits for the store, before it shows the figures that were read last.
 pub const SCRAPE_WAIT: Duration = Duration::from_millis(500);
+/// How many times its own duration a count of all calls in doubt is not repeated.
+#[doc(hidden)]
+pub const DOUBT_COUNT_PAUSE_FACTOR: u32 = 20;
 /// Shortest pause between two checks of a node for unowned shards and nodes that it cannot reach.
 pub const CLUSTER_CHECK_PAUSE: Duration = Duration::from_millis(250);
 /// How long a node reports its health as degraded after it has lost a lease.

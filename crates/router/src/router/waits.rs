@@ -240,7 +240,7 @@ impl Router {
             let unsure = Vec::from_iter(unsure.map(|((_, id), _)| *id));
             let doubted = Box::pin(self.runtime.with_doubts(unsure)).await?;
             for &(run, has_wait) in &runs {
-                if filling.left() > 0 && (has_wait || doubted.contains(&run.1)) {
+                if filling.left() > 0 && (has_wait || doubted.contains_key(&run.1)) {
                     self.add_waits(run, None, &mut filling).await?;
                 }
             }

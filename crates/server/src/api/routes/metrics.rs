@@ -4,7 +4,7 @@
 //! in it counts from the start of the node.
 
 use axum::Json;
-use axum::extract::State;
+use axum::extract::{RawQuery, State};
 use axum::http::{HeaderValue, header};
 use axum::response::{IntoResponse, Response};
 use crane_actors::clock::Clock;
@@ -16,6 +16,7 @@ use crane_core::RunStatus;
 use crane_router::RouteError;
 
 use crate::api::http::error::ApiError;
+use crate::api::http::query;
 use crate::api::http::routing::{Routes, handlers};
 use crate::api::state::Api;
 use crate::metrics;
@@ -33,26 +34,44 @@ pub(super) fn root_routes() -> Routes {
 /// All metrics, in the text format of Prometheus.
 #[utoipa::path(
     get, path = "/metrics", tag = "operating", operation_id = "prometheus",
+    params(("all_doubts" = Option<bool>, Query,
+        description = "Also `crane_calls_in_doubt`, for which the node reads the runs that may have such a call")),
     responses(
         (status = OK, description = "The metrics", body = String, content_type = "text/plain"),
         (status = SERVICE_UNAVAILABLE, description = "This process records no metrics", body = crane_api_types::ApiError),
     ),
 )]
-async fn get_prometheus(State(api): State<Api>) -> Result<Response, ApiError> {
+async fn get_prometheus(
+    State(api): State<Api>,
+    RawQuery(asked): RawQuery,
+) -> Result<Response, ApiError> {
+    let [all_doubts] = query::values(asked.as_deref(), ["all_doubts"])?;
+    let all_doubts = query::flag("all_doubts", all_doubts)? == Some(true);
     if let Err(error) = api.node.runtime().show_metrics().await {
         tracing::debug!(%error, "the metrics show earlier counts of runs and waits");
     }
     if let Some(cluster) = api.node.cluster() {
         cluster.show_metrics();
     }
-    let text = metrics::render().ok_or_else(|| {
+    let mut text = metrics::render().ok_or_else(|| {
         ApiError::new(
             ErrorType::Unavailable,
             "this process records no metrics; crane serve does",
         )
     })?;
+    if all_doubts && let Some(count) = api.node.runtime().count_doubts().await {
+        text += &doubts_gauge(count);
+    }
     let media_type = HeaderValue::from_static(metrics::MEDIA_TYPE);
     Ok(([(header::CONTENT_TYPE, media_type)], text).into_response())
+}
+
+/// This gauge bypasses the recorder, which would go on showing its last value to scrapes that have not asked for it.
+fn doubts_gauge(count: usize) -> String {
+    let name = "crane_calls_in_doubt";
+    format!(
+        "# HELP {name} Calls in doubt in the store, also those that have ended.\n# TYPE {name} gauge\n{name} {count}\n"
+    )
 }
 
 /// Shows a few figures of the node, as JSON.
