@@ -150,10 +150,17 @@ async fn look_after(sweeper: &Sweeper, id: RunId) -> Result<Option<Duration>, Ch
     // Reading a run from memory never yields, so let other tasks run.
     tokio::task::yield_now().await;
     let run = services.load(id).await.map_err(ReadError::from)?;
-    let Some(run) = run.filter(|run| run.status().is_ended() && run.may_have_work_after_end())
-    else {
+    let Some(run) = run.filter(|run| run.status().is_ended()) else {
         return Ok(None);
     };
+    if !run.may_have_work_after_end() {
+        // The index also has the ordinary runs of releases that did not keep it. The next search need not find them.
+        if !run.may_need_check() {
+            let marked = services.store.mark_certain(vec![(id, run.seq)]).await;
+            marked.map_err(ReadError::from)?;
+        }
+        return Ok(None);
+    }
     let mut run = Informed::of(services, run).await?.run;
     run.watch_bodies(|| ReportedBodies::of(services));
     let calls = run.outliving_look_ups(services.clock.now());

@@ -122,3 +122,27 @@ async fn the_views_catch_up_when_they_are_switched_on() {
         store.close().await.unwrap();
     }
 }
+
+#[tokio::test]
+#[ignore = "needs PostgreSQL"]
+async fn the_ended_runs_in_doubt_of_some_shards_are_read_from_their_index() {
+    let database = Database::shared();
+    let _store = database.open("a").await;
+    fill(&database);
+    database.sql("UPDATE runs SET certain_seq = seq WHERE run_id <> md5('1')::uuid");
+    database.sql("VACUUM FULL ANALYZE runs");
+    let filter = Filter {
+        statuses: vec![RunStatus::Completed, RunStatus::Failed],
+        in_doubt: true,
+        skips_total: true,
+        ..Filter::default()
+    };
+    let (shards, mut values) = ([crane_core::ShardId(0)].into(), Values::default());
+    let page = Page::new(0, limits::BULK_PAGE);
+    let text = statement(&filter, Some(&shards), page, None, &mut values).unwrap();
+    let client = database.client().await;
+    let (explain, params) = (format!("EXPLAIN {text}"), values.params());
+    let rows = client.query(&explain, &params).await.unwrap();
+    let plan: String = rows.iter().map(|row| row.get::<_, String>(0)).collect();
+    assert!(plan.contains("runs_in_doubt"), "{plan}");
+}
