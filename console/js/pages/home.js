@@ -28,9 +28,11 @@ export function homePage(root, signal) {
         const isChosen = kind === param("kind");
         return counter(title, found[kind], here({ kind: isChosen ? "" : kind, before: "" }), isChosen);
       }),
-      Object.entries(ENDED).map(([filter, { title }]) =>
-        counter(title, found[filter], runsLink({ [filter]: "true", label: param("label") })),
-      ),
+      Object.entries(ENDED)
+        .filter(([filter]) => filter !== "unknown_outcomes" || found[filter]?.items.length)
+        .map(([filter, { title }]) =>
+          counter(title, found[filter], runsLink({ [filter]: "true", label: param("label") })),
+        ),
     );
   /** @param {Record<string, Found>} more */
   const learn = (more) => {

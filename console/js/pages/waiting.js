@@ -4,7 +4,7 @@
 // A card never moves, so that a click cannot land on another question: new cards come last, and one that is decided
 // stays with its answer.
 
-import { onlyApproves } from "../access.js";
+import { may, onlyApproves } from "../access.js";
 import { here, param, runLink } from "../address.js";
 import { get, path } from "../api.js";
 import { h, patch } from "../dom.js";
@@ -13,6 +13,7 @@ import { shortAddress } from "../model.js";
 import { poll } from "../pace.js";
 import { controls, deadline, listWaits, question, waitKey, withWholeCall } from "../parts/question.js";
 import { badge, button, chip, empty, labels, moment, note, soft } from "../parts/widgets.js";
+import { markChecked } from "./home/ended.js";
 import { endingOf } from "./waiting/ending.js";
 import { history } from "./waiting/history.js";
 
@@ -157,5 +158,14 @@ function drawWait(wait, before, done) {
     question(wait, ending?.edited),
     before,
     ending ? h("p", { role: "status", title: ending.by }, badge(ending.status, ending.text)) : controls(wait, done),
+    !ending && wait.outcome?.ended && may("operate") && markButton(wait, done),
   );
 }
+
+/** A mark is for the whole run, and the node refuses it while the run is open. */
+const markButton = (wait, done) =>
+  h(
+    ".row",
+    {},
+    button("Mark run as checked…", () => markChecked(wait.run_id, () => done()), ".quiet.end"),
+  );

@@ -125,6 +125,23 @@ def test_home_settles_the_call_of_a_cancelled_run(browser: Browser, office: Offi
     eventually((office.folder / "supper is released").exists)
 
 
+def test_home_shows_an_ended_call_once_and_marks_its_run(browser: Browser, office: Office) -> None:
+    office.api("PUT", "/tools/wire", {"idempotent": False})
+    request = {"plan": {"steps": [{"id": "a", "tool": "wire"}]}, "labels": {"claim": "tea"}}
+    run = office.api("POST", "/runs", request)["run_id"]
+    [task] = office.api("POST", "/work", {"session": "wire", "tools": ["wire"], "slots": 1, "wait": "30s"})["tasks"]
+    office.api("POST", "/work", {"release": [task["task"]]})
+    office.until(run, "failed")
+    browser.open(office.page("waiting?label=claim%3Dtea"))
+    browser.see(".need", "Calls in doubt1")
+    browser.see(".need", "Failed undos0")
+    browser.click(".question button", "Mark run as checked")
+    browser.fill("dialog input", "put right by hand")
+    assert not browser.has(".ended h2", "Unknown outcomes") and not browser.has(".need", "Unknown outcomes")
+    browser.click("dialog [type=submit]")
+    browser.see(".need", "Calls in doubt0")
+
+
 def test_an_answer_for_all_needs_a_confirmation(browser: Browser, office: Office) -> None:
     run = office.claim("settle", "lunch")
     office.question(run)

@@ -10,6 +10,7 @@ import { hasEnded } from "../../model.js";
 import { callList, doubtfulCalls } from "../../parts/effects.js";
 import { dialog, field } from "../../parts/forms.js";
 import { panel } from "../../parts/panel.js";
+import { listWaits } from "../../parts/question.js";
 import { button, card, moment, note } from "../../parts/widgets.js";
 
 /** @import { Found } from "../home.js" */
@@ -22,10 +23,10 @@ export const ENDED = {
   },
   unknown_outcomes: {
     title: "Unknown outcomes",
-    advice: "A call of these runs has ended, and may have had its effect. Check what it has done.",
+    advice: "A call of these runs may have had its effect, and no answer can settle that. Check what it has done.",
   },
 };
-const [MOST_READ, MOST_SHOWN] = [20, 5];
+const [MOST_READ, MOST_SHOWN, MOST_WAITS] = [20, 5, 100];
 /** A search for failed undos reads many runs. */
 const SEARCH_EVERY_MS = 15_000;
 
@@ -39,6 +40,7 @@ export function endedRuns(signal, learn) {
     const draw = async (refresh) => {
       const filter = { [name]: "true", label: param("label") };
       const found = await listRuns({ ...filter, limit: MOST_READ }, signal);
+      if (name === "unknown_outcomes") found.items = await withoutListedCalls(found.items, signal);
       learn({ [name]: found });
       return found.items.length ? card(title, note(advice), rows(found, filter, refresh)) : [];
     };
@@ -50,6 +52,17 @@ export function endedRuns(signal, learn) {
     searches,
     panel("Latest failures", signal, () => failures(signal)),
   );
+}
+
+/**
+ * Leaves out the runs whose calls the inbox shows. One that remains has had a late success of a call that was repeated.
+ * @type {(runs: any[], signal: AbortSignal) => Promise<any[]>}
+ */
+async function withoutListedCalls(runs, signal) {
+  if (!runs.length) return runs;
+  const { items } = await listWaits({ kind: "outcome", label: param("label"), limit: MOST_WAITS }, signal);
+  const listed = new Set(items.map((/** @type {any} */ wait) => wait.run_id));
+  return runs.filter((run) => !listed.has(run.run_id));
 }
 
 /** @param {AbortSignal} signal */
@@ -100,7 +113,7 @@ function rows({ items, next }, filter, checked) {
 }
 
 /** @type {(run: string, checked: () => void) => Promise<void>} */
-async function markChecked(run, checked) {
+export async function markChecked(run, checked) {
   const comment = h("input", { required: true });
   const content = [
     h("p", {}, "Nothing is repeated or undone. The run no longer needs a person, and retention may then delete it."),
