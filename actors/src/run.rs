@@ -24,7 +24,6 @@ mod barrier;
 mod children;
 pub mod conversations;
 mod driver;
-mod earlier_turns;
 mod effects;
 mod functions;
 mod in_place;
@@ -140,8 +139,6 @@ pub(crate) struct RunState {
     memory: Option<Box<memory::RunMemory>>,
     /// Whether [`RunMsg::MemoryTurn`] will come.
     has_memory_alarm: bool,
-    /// In a turn of a thread: when the calls of earlier turns were last read.
-    earlier_turns_read: Option<tokio::time::Instant>,
     in_place: InPlace,
 }
 
@@ -325,7 +322,6 @@ impl Actor for RunActor {
             lingering: None,
             memory: None,
             has_memory_alarm: false,
-            earlier_turns_read: None,
             in_place: InPlace::default(),
         }));
         let ending = Ending::default();

@@ -69,12 +69,8 @@ impl RunState {
             self.queue.push_back(Queued::silent(Command::TimerFired));
         }
         while self.has_turn() {
-            if self.must_read_earlier_turns() {
-                Box::pin(self.read_earlier_turns()).await?;
-            }
-            let other_runs = self.runs_to_read();
-            if !other_runs.is_empty() {
-                Box::pin(self.read_other_runs(other_runs)).await;
+            if let Some(runs) = self.runs_to_read() {
+                Box::pin(self.read_other_runs(runs)).await?;
             }
             if self.term.is_over() {
                 self.leave();

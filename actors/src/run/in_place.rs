@@ -130,10 +130,7 @@ impl Inlet for RunCell {
             state.queue.push_back(queued);
             state.look_around();
             // Only the actor can wait for the store.
-            if !state.has_turn()
-                || state.must_read_earlier_turns()
-                || !state.runs_to_read().is_empty()
-            {
+            if !state.has_turn() || state.runs_to_read().is_some() {
                 return Vec::new();
             }
             let effects = state.take_turn();

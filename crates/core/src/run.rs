@@ -110,6 +110,8 @@ pub use values::lineage::Lineage;
 pub use values::link::{LINK, LinkPlace, LinkRef, LinkTarget};
 pub use view::read;
 pub use waits::open_waits::OpenWaits;
+#[doc(hidden)]
+pub use workflow::RunsToRead;
 
 /// The state of a run, which is built by applying (*folding*) its events in order.
 ///

@@ -5,7 +5,8 @@ use crane_core::run::EarlierCall;
 use crane_core::{Run, RunId, Timestamp, limits};
 use serde::{Deserialize, Serialize};
 
-/// A turn that has left a call in doubt, or was cut off after a call that is at most once or approved.
+/// A turn that has left a call in doubt, may have left one in a child run, or was cut off after a call that is at most
+/// once or approved.
 #[derive(Clone, Copy, Debug, PartialEq, Serialize, Deserialize)]
 pub(super) struct EarlierTurn {
     run: RunId,
@@ -17,20 +18,20 @@ impl EarlierTurn {
     /// The entry of an ended turn, if later turns have to know its calls.
     pub(super) fn of(run: &Run, is_completed: bool) -> Option<Self> {
         // Nearly all turns complete without a doubt, and their calls need not be looked at.
-        let may_have_doubts = run.may_have_unknown_calls()
-            || run.possible_effects().next().is_some()
+        let may_have_doubts =
+            run.may_have_unknown_calls() || run.possible_effects().next().is_some();
+        let calls = match is_completed && !may_have_doubts {
+            true => Vec::new(),
+            false => run.calls_for_later_turns(),
+        };
+        let has_doubt = calls.iter().any(EarlierCall::is_in_doubt)
             || run.steps_with_unsettled_child().next().is_some();
-        if is_completed && !may_have_doubts {
+        let is_cut_off = !is_completed && !calls.is_empty();
+        if !has_doubt && !is_cut_off && run.children_for_later_turns().is_empty() {
             return None;
         }
-        let calls = run.calls_for_later_turns();
-        let until = match calls.iter().any(EarlierCall::is_in_doubt) {
-            true => None,
-            false if is_completed || calls.is_empty() => return None,
-            false => {
-                Some((run.completed_at.unwrap_or(run.created_at)).after(limits::CUT_OFF_CALLS_KEEP))
-            }
-        };
+        let ended = run.completed_at.unwrap_or(run.created_at);
+        let until = (!has_doubt).then(|| ended.after(limits::CUT_OFF_CALLS_KEEP));
         Some(Self { run: run.id, until })
     }
 }

@@ -6,6 +6,7 @@
 //! | fact | packed form |
 //! |---|---|
 //! | an order confirms calls with `reconcile` | the child's own id at the end of `held_lines` |
+//! | an order names earlier turns of a thread | their ids at the start of `held_lines`, between two ids whose bits are all set |
 //! | a call waits for that confirmation | `step_waiting` for `budget`, and [`Hold::Room`] |
 //! | a child has reached such a call | the refusal `:reconciles` |
 //! | a child waits for its caller | a refusal whose text is a [`CallerWait`] as JSON |
@@ -28,6 +29,7 @@ use crate::run::{
 const RECONCILES: &str = ":reconciles";
 const ASKED_PERSON: &str = ":asked";
 const IN_DOUBT: &str = ":in_doubt";
+const AROUND_EARLIER_TURNS: [u8; 16] = [0xff; 16];
 
 impl Order {
     /// The order as it is sent to this child, and as the child records it.
@@ -35,6 +37,10 @@ impl Order {
         let mut held_lines = self.held_lines;
         if self.confirms_reconcile && !held_lines.contains(&child) {
             held_lines.push(child);
+        }
+        if !self.earlier_turns.is_empty() {
+            let mark = [RunId::from_bytes(AROUND_EARLIER_TURNS)];
+            held_lines = [&mark[..], &self.earlier_turns, &mark, &held_lines].concat();
         }
         ParentOrder {
             parent: self.parent,
@@ -52,6 +58,10 @@ impl Order {
 
     /// The order that this child has received.
     pub(crate) fn unpack(packed: ParentOrder, child: RunId) -> Self {
+        let is_mark = |id: &RunId| id.to_bytes() == AROUND_EARLIER_TURNS;
+        let mut parts = packed.held_lines.splitn(3, is_mark);
+        let (before, earlier_turns, after) = (parts.next(), parts.next(), parts.next());
+        let lines = before.into_iter().chain(after).flatten();
         Self {
             parent: packed.parent,
             step: packed.step,
@@ -64,7 +74,8 @@ impl Order {
             is_at_most_once: packed.is_at_most_once,
             confirms_reconcile: packed.held_lines.contains(&child),
             // The id stays in the list, since every release hands the whole list down. It matches no concurrency key.
-            held_lines: packed.held_lines,
+            held_lines: lines.copied().collect(),
+            earlier_turns: earlier_turns.unwrap_or_default().to_vec(),
         }
     }
 }
@@ -187,7 +198,19 @@ mod tests {
             is_at_most_once: true,
             held_lines: vec![RunId::from_bytes(LINE)],
             confirms_reconcile,
+            earlier_turns: Vec::new(),
         }
+    }
+
+    #[test]
+    fn an_order_names_earlier_turns_apart_from_its_lines() {
+        let (child, turn) = (RunId::from_bytes(CHILD), RunId::from_bytes([9; 16]));
+        let mut sent = order(true);
+        sent.earlier_turns.push(turn);
+        let received = Order::unpack(sent.pack(child), child);
+        assert_eq!(received.earlier_turns, [turn]);
+        assert_eq!(received.held_lines, [RunId::from_bytes(LINE), child]);
+        assert!(received.confirms_reconcile);
     }
 
     #[test]

@@ -58,3 +58,4 @@ mod thread_state;
 mod versions;
 
 pub(super) use rehearsal::state::Rehearsal;
+pub use runs_to_read::RunsToRead;

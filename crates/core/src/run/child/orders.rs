@@ -119,6 +119,7 @@ impl Run {
             is_at_most_once: self.delivery(step) == Delivery::AtMostOnce,
             held_lines: own_lines.chain(lines_above.copied()).collect(),
             confirms_reconcile: self.confirms(step),
+            earlier_turns: self.earlier_turns().to_vec(),
         };
         Some(ChildOrder {
             run: child.run,

@@ -62,6 +62,8 @@ pub(in crate::run) struct Live {
     pub(in crate::run) recalled: BTreeMap<StepIndex, Result<Arc<History>, ToolError>>,
     /// In a turn of a thread: the calls of earlier turns, as the actor has last read them.
     pub(in crate::run) earlier_calls: Vec<EarlierCall>,
+    /// When it has read them.
+    pub(in crate::run) earlier_calls_read_at: Option<Timestamp>,
     /// The steps whose children get an order (the parent's message) at the end of the turn, each with whether that
     /// order may create the child.
     pub(in crate::run) due_children: BTreeMap<StepIndex, bool>,

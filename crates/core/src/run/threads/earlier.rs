@@ -9,13 +9,19 @@
 //!
 //! The turn records only the ids of those runs. What has become of their calls can change while it runs, when a person
 //! settles one, so that is no fact of the turn, and its actor keeps it up to date.
+//!
+//! Child runs count on both sides. A turn passes the ids on in its orders to its children, and the actor also reads the
+//! children of the earlier turns.
+
+use std::collections::BTreeSet;
 
 use crate::ids::{RunId, StepIndex};
 use crate::json::Json;
-use crate::limits::SORTED_INPUT_BYTES;
+use crate::limits::{EARLIER_DOUBTS_FRESH, OTHER_RUNS_READ, SORTED_INPUT_BYTES};
 use crate::payload::PayloadHash;
 use crate::plan::Step;
-use crate::run::{Doubted, Earlier, EffectState, Occasion, Ruling, Run, Safeguard, may_begin};
+use crate::run::{Earlier, EffectState, Occasion, Ruling, Run, Safeguard, may_begin};
+use crate::time::Timestamp;
 use crate::tool::{ErrorKind, ToolError};
 
 /// A call of an earlier turn that has had its effect, or may have had it.
@@ -27,8 +33,8 @@ pub struct EarlierCall {
     target: String,
     arguments: Arguments,
     earlier: Earlier,
-    /// The call's child run, if that has ended with a call in doubt. The call stands for that one.
-    pub child: Option<RunId>,
+    /// Whether `run` is a child run of the turn, and not the turn itself.
+    is_in_child: bool,
 }
 
 impl EarlierCall {
@@ -64,25 +70,20 @@ impl Arguments {
 }
 
 impl Run {
-    /// The calls of this ended turn that later turns have to know: those that stand, and are at most once or approved.
+    /// The calls of this ended turn, or of this child of one, that later turns have to know: those that stand, and are at
+    /// most once or approved.
     #[doc(hidden)]
     pub fn calls_for_later_turns(&self) -> Vec<EarlierCall> {
         let steps = (0..self.steps.len()).map(StepIndex::from_position);
-        let own = steps.filter_map(|step| {
+        let calls = steps.filter_map(|step| {
             let earlier = self.as_earlier(step);
             let is_guarded =
                 earlier.safeguard >= Safeguard::AtMostOnce || self.is_call_approved(step);
             let is_idle = self.executor(step).is_body_of_parent()
                 || self.definition(step).is_some_and(Step::is_pure);
-            (earlier.state.stands() && is_guarded && !is_idle).then_some((step, earlier, None))
-        });
-        let in_child = Earlier {
-            state: EffectState::InDoubt(Doubted::Unanswered),
-            safeguard: Safeguard::Reconcile,
-        };
-        let children = self.steps_with_unsettled_child();
-        let all = own.chain(children.map(|step| (step, in_child, self.child(step))));
-        let calls = all.filter_map(|(step, earlier, child)| {
+            if !earlier.state.stands() || !is_guarded || is_idle {
+                return None;
+            }
             let recorded = self.recorded_call(step).map(|call| &call.input);
             Some(EarlierCall {
                 run: self.id,
@@ -90,29 +91,44 @@ impl Run {
                 target: self.approval_target(step).to_owned(),
                 arguments: Arguments::of(recorded.or(self.step(step)?.input.as_ref())?),
                 earlier,
-                child,
+                is_in_child: self.parent().is_some(),
             })
         });
         calls.collect()
     }
 
-    /// The earlier turns whose calls this run has to know before it begins one.
+    /// The child runs whose calls later turns have to know: all that have failed with a call in doubt, and the latest
+    /// that have reached a call with `reconcile`. A child that completes reports no doubt, although it may have one.
+    #[doc(hidden)]
+    pub fn children_for_later_turns(&self) -> Vec<RunId> {
+        let reconciling = self.facts.calls.doubts.reconciling_children().iter();
+        let latest = reconciling.rev().take(OTHER_RUNS_READ).copied();
+        let steps = BTreeSet::from_iter(self.steps_with_unsettled_child().chain(latest));
+        Vec::from_iter(steps.into_iter().filter_map(|step| self.child(step)))
+    }
+
+    /// The earlier turns whose calls this run has to know before it begins one. A child run has those of its parent.
     #[doc(hidden)]
     pub fn earlier_turns(&self) -> &[RunId] {
-        let turn = self.turn_facts().filter(|_| self.mode().has_effects());
-        turn.map_or(&[], |turn| &turn.handover.earlier_turns)
+        let own = self.turn_facts().map(|turn| &turn.handover.earlier_turns);
+        let turns = own.or_else(|| Some(&self.last_order()?.earlier_turns));
+        let turns = turns.filter(|turns| !turns.is_empty() && self.mode().has_effects());
+        turns.map_or(&[], Vec::as_slice)
     }
 
     /// Tells the run what has become of the calls of its [earlier turns](Self::earlier_turns), the oldest first.
     #[doc(hidden)]
-    pub fn use_earlier_calls(&mut self, calls: Vec<EarlierCall>) {
+    pub fn use_earlier_calls(&mut self, calls: Vec<EarlierCall>, now: Timestamp) {
         self.live.earlier_calls = calls;
+        self.live.earlier_calls_read_at = Some(now);
     }
 
-    /// Whether a call of an earlier turn was in doubt when the run was last told of them.
-    #[doc(hidden)]
-    pub fn knows_earlier_doubts(&self) -> bool {
-        self.live.earlier_calls.iter().any(EarlierCall::is_in_doubt)
+    /// Whether the run was told of those calls, and nobody can have settled one since.
+    pub(in crate::run) fn knows_earlier_calls(&self, now: Timestamp) -> bool {
+        self.live.earlier_calls_read_at.is_some_and(|at| {
+            (at..=at.after(EARLIER_DOUBTS_FRESH)).contains(&now)
+                || !self.live.earlier_calls.iter().any(EarlierCall::is_in_doubt)
+        })
     }
 
     /// The calls of earlier turns that have the target of `step` and these arguments, the newest first.
@@ -149,13 +165,9 @@ impl Run {
             return Ok(());
         };
         let (run, address) = (call.run, &call.step);
-        let advice = match call.child {
-            Some(child) => format!("settle the call in doubt of its child run {child} first"),
-            None => format!("settle it first, with `crane runs answer {run} {address}`"),
-        };
         let message = format!(
             "the call was not made, since an earlier turn's call {address} had the same arguments and is in doubt; \
-             {advice}"
+             settle it first, with `crane runs answer {run} {address}`"
         );
         Err(ToolError::new(ErrorKind::OutcomeUnknown, message))
     }
@@ -171,8 +183,12 @@ impl Run {
             EffectState::Done => "completed",
             _ => "may have had its effect",
         };
+        let place = match call.is_in_child {
+            true => "an earlier turn's child run",
+            false => "the earlier turn",
+        };
         Some(format!(
-            "Warning: the call {} of the earlier turn {} had the same arguments and {outcome}.",
+            "Warning: the call {} of {place} {} had the same arguments and {outcome}.",
             call.step, call.run
         ))
     }

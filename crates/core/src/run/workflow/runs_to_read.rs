@@ -1,5 +1,6 @@
-//! Says which child runs and started runs the actor has to read before a turn, because a decision of that turn depends
-//! on what stands in them. `run/effects/other_runs.rs` records what it finds.
+//! Says which other runs the actor has to read before a turn, because a decision of that turn depends on what stands in
+//! them. `run/effects/other_runs.rs` records what it finds in child runs and started runs, and `run/threads/earlier.rs`
+//! keeps what it finds in the earlier turns of a thread.
 
 use std::collections::{BTreeMap, HashSet};
 
@@ -13,10 +14,42 @@ use crate::run::{Command, Phase, Run};
 use crate::time::Timestamp;
 use crate::workflow::{RaisedKind, WorkflowEntry};
 
+/// The other runs on which a turn depends.
+#[doc(hidden)]
+#[derive(Debug, Default)]
+pub struct RunsToRead {
+    /// Child runs and started runs, by their steps. What is seen of them goes into [`Command::OtherRunsSeen`].
+    pub inside: BTreeMap<StepIndex, RunId>,
+    /// Earlier turns of the run's thread. Their calls go to [`Run::use_earlier_calls`].
+    pub earlier_turns: Vec<RunId>,
+}
+
 impl Run {
-    /// The other runs on which the next turn with these commands depends, by their steps. Most turns have none.
+    /// The other runs on which the next turn with these commands depends; `None` for most turns. This is asked before
+    /// every turn, so a run that has no other runs neither reads the clock nor allocates.
     #[doc(hidden)]
     pub fn runs_to_read<'c>(
+        &self,
+        commands: impl Iterator<Item = &'c Command>,
+        now: impl FnOnce() -> Timestamp,
+    ) -> Option<RunsToRead> {
+        let turns = self.earlier_turns();
+        if turns.is_empty() && !self.may_have_other_runs() {
+            return None;
+        }
+        let now = now();
+        let wanted = RunsToRead {
+            inside: self.runs_inside_calls(commands, now),
+            earlier_turns: match self.knows_earlier_calls(now) {
+                true => Vec::new(),
+                false => turns.to_vec(),
+            },
+        };
+        (!wanted.inside.is_empty() || !wanted.earlier_turns.is_empty()).then_some(wanted)
+    }
+
+    /// The child runs and started runs on which the next turn depends, by their steps.
+    fn runs_inside_calls<'c>(
         &self,
         commands: impl Iterator<Item = &'c Command>,
         now: Timestamp,

@@ -51,6 +51,8 @@ pub(crate) struct Order {
     pub(crate) held_lines: Vec<RunId>,
     /// Whether every run above the child has recorded that it has calls with `reconcile`, so that it may make them.
     pub(crate) confirms_reconcile: bool,
+    /// Below a turn of a thread: the earlier turns whose calls the child must not repeat unnoticed.
+    pub(crate) earlier_turns: Vec<RunId>,
 }
 
 /// What a parent learns in response to an order.

@@ -26,7 +26,7 @@ fn turn_after(earlier: Option<&Run>) -> Flow {
     flow.turn([Input::AdmitTurn(Round(1), Box::new(handover))]);
     assert_eq!(flow.bench.run.earlier_turns().len(), earlier.iter().len());
     let calls = earlier.map(Run::calls_for_later_turns);
-    flow.bench.run.use_earlier_calls(calls.unwrap_or_default());
+    (flow.bench.run).use_earlier_calls(calls.unwrap_or_default(), flow.bench.now);
     flow
 }
 
@@ -84,7 +84,7 @@ fn the_refused_call_is_not_in_doubt_itself_and_a_retry_makes_it_after_the_settle
     flow.say(json!({"calls": [pay(claim())]}));
     flow.say(json!({"end": {"error": {"kind": "permanent", "message": "not paid"}}}));
     assert!(flow.bench.run.calls_for_later_turns().is_empty() && !flow.bench.run.needs_check());
-    flow.bench.run.use_earlier_calls(Vec::new());
+    (flow.bench.run).use_earlier_calls(Vec::new(), flow.bench.now);
     flow.turn([retry(json!({}))]);
     flow.turn([Input::AdmitTurn(Round(2), Box::default())]);
     assert_eq!(flow.bench.run.earlier_turns(), [earlier.id]);
@@ -124,7 +124,7 @@ fn an_agent_s_call_raises_or_warns_in_the_same_way() {
     let asking_after = |result| {
         let calls = stopped(mail.clone(), result).calls_for_later_turns();
         let mut bench = Bench::started(&agent(json!({ "tools": tools })));
-        bench.run.use_earlier_calls(calls);
+        bench.run.use_earlier_calls(calls, bench.now);
         bench.reply("a.1", "", &[MAIL]);
         bench.run.step(bench.index("a.1.1")).unwrap().clone()
     };
@@ -135,4 +135,23 @@ fn an_agent_s_call_raises_or_warns_in_the_same_way() {
         question.contains("same arguments and completed"),
         "{question}"
     );
+}
+
+#[test]
+fn earlier_turns_are_read_again_only_while_a_call_is_in_doubt() {
+    for (result, is_read_again) in [(raised("p", "timeout"), true), (done("p"), false)] {
+        let flow = turn_after(Some(&stopped(pay(claim()), result)));
+        let reads = |at| flow.bench.run.runs_to_read([].iter(), || at).is_some();
+        assert!(!reads(flow.bench.now));
+        let later = flow.bench.now.after(Duration::from_secs(1));
+        assert_eq!(reads(later), is_read_again);
+    }
+}
+
+#[test]
+fn an_ordinary_run_reads_no_other_run_and_not_even_the_clock() {
+    for flow in [Flow::new(), turn_after(None)] {
+        let clock = || panic!("the clock was read");
+        assert!(flow.bench.run.runs_to_read([].iter(), clock).is_none());
+    }
 }

@@ -84,7 +84,8 @@ impl Flow {
         if let Command::Entry(sent) = &mut command {
             sent.entry = serde_json::from_str(&entry.to_string()).unwrap();
         }
-        let wanted = (self.bench.run).runs_to_read([&command].into_iter(), self.bench.now);
+        let wanted = (self.bench.run).runs_to_read([&command].into_iter(), || self.bench.now);
+        let wanted = wanted.unwrap_or_default().inside;
         let seen = wanted.iter().filter_map(|(step, id)| {
             let other = others.iter().find(|it| it.bench.run.id == *id)?;
             Some((*step, other.bench.run.as_seen().0))
