@@ -3,5 +3,6 @@
 
 pub(crate) mod definitions;
 mod going_on;
+mod reference_reads;
 pub(crate) mod task_reports;
 mod text_cursor;

@@ -19,6 +19,7 @@
 pub(crate) mod bodies;
 pub(crate) mod catalog;
 mod crossed_caps;
+pub(crate) mod deployments;
 pub(crate) mod doubt_records;
 mod entries;
 mod files;

@@ -25,6 +25,7 @@ use crate::support::memory::is_large;
 use crate::triggers::notify::Outbox;
 use crate::triggers::{concurrency, threads};
 use crate::workers::bodies::{ReportedBodies, watch_awaited};
+use crate::workers::deployments::ServedCode;
 
 /// The failure of a run actor whose events the store does not take.
 #[derive(Debug, thiserror::Error)]
@@ -107,6 +108,7 @@ impl RunState {
 
     /// Decides what has arrived, and returns the effects that need not wait for the disk.
     pub(super) fn take_turn(&mut self) -> Vec<Effect> {
+        self.report_reference_reads();
         let count = self.queue.len().min(limits::TURN_INPUTS);
         self.pass_on_records(count);
         self.check_preconditions(count);
@@ -120,6 +122,7 @@ impl RunState {
             self.run.use_rewinds(&marks);
         }
         (self.run).watch_bodies(|| ReportedBodies::of(&self.services));
+        (self.run).watch_deployments(|| ServedCode::of(&self.services));
         (self.run).let_doubts_outlive(|| self.services.may_use_now(ClusterFeature::Drops));
         let nothing_starts;
         let limits = if self.may_start() {

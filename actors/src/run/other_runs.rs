@@ -52,7 +52,7 @@ impl RunState {
 
     /// The calls of an earlier turn and of the runs below it. Of a turn that has completed, only those in doubt count.
     async fn calls_of_turn(&mut self, turn: RunId) -> Result<Vec<EarlierCall>, Error> {
-        let (mut calls, mut is_completed) = (Vec::new(), false);
+        let (mut calls, mut is_completed) = (Vec::<EarlierCall>::new(), false);
         self.read_down(turn, usize::MAX, |run, unread| {
             is_completed |= run.id == turn && run.status() == RunStatus::Completed;
             calls.extend(run.calls_for_later_turns());

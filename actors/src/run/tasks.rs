@@ -6,6 +6,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use crane_core::event::AddedEvent;
+use crane_core::plan::Delivery;
 use crane_core::run::{Command, Effect, Outcome, Phase};
 use crane_core::tool::{ErrorKind, ToolError};
 use crane_core::{Event, Record, ToolName, limits};
@@ -17,7 +18,7 @@ use crate::mail::run::RunMsg;
 use crate::observe::mailbox::Mail;
 use crate::observe::metrics::tasks::TaskOutcome;
 use crate::tasks::definition::DeclaredTool;
-use crate::tasks::queues::task::AttemptEnd;
+use crate::tasks::queues::task::{AttemptEnd, Task};
 use crate::tasks::token::TaskId;
 use crate::workers::catalog;
 use crate::workers::sweeper::Sweeper;
@@ -62,7 +63,10 @@ impl RunState {
                 | Event::ParentOrdered(_)
                 | Event::RunCancelRequested => may_give_up = true,
                 Event::StepCompleted { .. } => self.work.worked_at = Some(Instant::now()),
-                _ => may_give_up |= record.event.added_event() == Some(AddedEvent::CallDropped {}),
+                _ => {
+                    may_give_up |= record.event.added_event() == Some(AddedEvent::CallDropped {})
+                        || record.event.makes_call_at_most_once()
+                }
             }
         }
         drop(queues);
@@ -72,13 +76,19 @@ impl RunState {
     }
 
     /// Withdraws the tasks that no worker has taken yet, if the run is paused or the part of the run that contains them
-    /// was stopped.
+    /// was stopped. A task whose call has become at most once is withdrawn too, and then offered again as such.
     pub(super) fn withdraw_tasks(&mut self) {
         let mut queues = self.services.tasks.lock();
         let tasks = queues
             .tasks_of(self.run.id)
             .filter(|task| !task.id.attempt.is_look_up());
-        let unwanted = tasks.filter(|task| task.is_waiting() && self.run.is_given_up(task.id.step));
+        let is_outdated = |task: &Task| {
+            task.settings.is_once != Some(true)
+                && self.run.planned_delivery(task.id.step) == Some(Delivery::AtMostOnce)
+        };
+        let unwanted = tasks.filter(|task| {
+            task.is_waiting() && (self.run.is_given_up(task.id.step) || is_outdated(task))
+        });
         for id in unwanted.map(|task| task.id).collect::<Vec<_>>() {
             queues.change(id, |task| task.is_ending = true);
             let error = ToolError::new(ErrorKind::Unavailable, "no worker has taken the task");
@@ -88,6 +98,18 @@ impl RunState {
                 outcome: Outcome::Withdrawn(error),
                 duration_us: 0,
             }));
+        }
+    }
+
+    /// Tells the run which of its tools have read their references. That waits for a turn that writes anyway, and so
+    /// costs no sync. It comes in time, since the end of a task and a new call each need such a turn.
+    pub(super) fn report_reference_reads(&mut self) {
+        let may_write = |queued: &Queued| !matches!(&queued.input, Command::Entry(sent) if sent.entry.calls.is_empty());
+        if self.work.has_tasks && self.queue.iter().any(may_write) {
+            let steps = self.services.tasks.lock().take_reference_reads(self.run.id);
+            for step in steps {
+                (self.queue).push_front(Queued::silent(Command::ReferenceRead(step)));
+            }
         }
     }
 

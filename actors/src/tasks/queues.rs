@@ -22,6 +22,7 @@ mod lanes;
 mod local_calls;
 mod overdue;
 pub(crate) mod programs;
+mod reference_reads;
 mod roster;
 mod routes;
 mod session;
@@ -138,6 +139,8 @@ pub(crate) struct TaskQueues {
     overdue: HashMap<TaskId, Overdue>,
     overdue_steps: HashMap<TaskId, OverdueSteps>,
     awaited_bodies: HashMap<RunId, AwaitedBody>,
+    /// The tasks that have read their references, and whose runs do not know that yet.
+    reference_reads: BTreeSet<TaskId>,
     local: LocalQueue,
     /// The hints that each frontend (a node that workers poll) has not fetched yet.
     outboxes: HashMap<NodeName, Arc<Outbox>>,
@@ -185,6 +188,7 @@ impl TaskQueues {
             overdue: HashMap::new(),
             overdue_steps: HashMap::new(),
             awaited_bodies: HashMap::new(),
+            reference_reads: BTreeSet::new(),
             local: LocalQueue::new(waker(me, Self::grant_local)),
             outboxes: HashMap::new(),
             wanted: Arc::default(),
@@ -302,6 +306,7 @@ impl TaskQueues {
         if self.task(id)?.is_function {
             self.set_news(id, false);
         }
+        self.reference_reads.remove(&id);
         self.take_out(id)
     }
 

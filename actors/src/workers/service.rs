@@ -142,6 +142,9 @@ impl TaskService {
                 return Ok(None);
             }
             let noted = queues.update(update, &seal, now);
+            for id in update.reference_reads().filter_map(|task| seal.open(task)) {
+                queues.note_reference_read(id);
+            }
             if update.is_closing {
                 queues.close(update, now);
             }

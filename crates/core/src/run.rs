@@ -102,6 +102,8 @@ pub use state::ledger::Spent;
 pub use state::status::{Phase, RunStatus};
 pub use state::step::{CallHistory, StepState, StepStatus};
 pub use state::undos::UndoCounts;
+#[doc(hidden)]
+pub use state::versions::Deployments;
 pub(crate) use state::wait::WaitReason;
 pub use state::wait::{Hold, StepWait};
 #[doc(hidden)]

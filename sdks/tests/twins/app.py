@@ -91,6 +91,7 @@ payers: dict[str, Any] = {
     "once": crane.step(pay, name="once", idempotent=False),
     "once_tool": worker.tool(pay, name="once_tool", idempotent=False, breaker=BREAKER),
     "keyed": crane.step(pay, name="keyed"),
+    "keyed_tool": worker.tool(pay, name="keyed_tool", breaker=BREAKER),
     "unsure": crane.step(pay, name="unsure", reconcile="ask"),
     "asking": crane.step(pay, name="asking", idempotent=False, approve=large),
     "guarded": worker.tool(pay, name="guarded", approve=rule, reconcile="ask"),

@@ -296,6 +296,14 @@ def test_guarded_retry_refuses_a_possible_effect(sdk: Sdk, payer: str, error: st
     assert sdk.bank.paid == sdk.bank.paid[:1] * 2
 
 
+@pytest.mark.parametrize("payer", ["keyed", "keyed_tool"])
+def test_loop_around_a_call_that_reads_its_reference_warns(sdk: Sdk, payer: str):
+    sdk.bank.answers = [LOST]
+    pay = getattr(app.payers, payer).options(retry=1)(**sdk.order())
+    run = sdk.start(app.message_of(function(pay)), pay)
+    assert (sdk.warnings(run), len(set(sdk.bank.paid))) == (["repeated_effect"], 2)
+
+
 @both
 def test_kit_loses_answers(sdk: Sdk, payer: str):
     sdk.bank.finds = FOUND

@@ -94,6 +94,19 @@ impl Rosters {
             .collect()
     }
 
+    /// Whether some crew serves the workflow to the runs of this group, but none with this version.
+    pub(crate) fn is_replaced(
+        &self,
+        workflow: &ToolName,
+        group: Option<&str>,
+        version: Option<&str>,
+    ) -> bool {
+        let terms = self.of(workflow).iter().map(|crew| &crew.terms);
+        let mut terms =
+            (terms.filter(|it| group.is_none() || it.group.as_deref() == group)).peekable();
+        terms.peek().is_some() && terms.all(|it| it.version.as_deref() != version)
+    }
+
     pub(crate) fn take_news(&mut self) -> bool {
         std::mem::take(&mut self.has_news)
     }

@@ -97,6 +97,15 @@ impl Event {
         read_variant(name, data.as_str()).ok()
     }
 
+    /// Whether the event says that new code has made a recorded call at most once.
+    #[doc(hidden)]
+    pub fn makes_call_at_most_once(&self) -> bool {
+        let JournalEvent::Note(stored) = self.unpack() else {
+            return false;
+        };
+        matches!(stored.note, Some(Note::MadeAtMostOnce(_)))
+    }
+
     /// The type and the data of the added event that this one stores. The data is not parsed.
     #[inline]
     pub(crate) fn added_name_and_data(&self) -> Option<(&'static str, &Json)> {

@@ -31,6 +31,9 @@ pub const OTHER_RUNS_READ: usize = 64;
 /// How long before the timeout of a call the runs inside it may be read.
 #[doc(hidden)]
 pub const READ_BEFORE_DEADLINE: std::time::Duration = std::time::Duration::from_millis(250);
+/// How long an approved call of a tool waits for the new code of its workflow to send it again.
+#[doc(hidden)]
+pub const NEW_CODE_WAIT: std::time::Duration = std::time::Duration::from_secs(10);
 /// For how long after its end a call that gave its caller no result counts against an equal one.
 #[doc(hidden)]
 pub const RECENT_EFFECT: std::time::Duration = std::time::Duration::from_secs(3_600);

@@ -62,7 +62,7 @@ def accepts_drop(task: Mapping[str, Any]) -> bool:
 
 
 def accepts_referenced(task: Mapping[str, Any]) -> bool:
-    """Whether all nodes know the member `referenced` of entries, and `stopped` of results."""
+    """Whether all nodes know the member `referenced` of entries and requests, and `stopped` of results."""
     return "referenced" in task.get("accepts", ())
 
 

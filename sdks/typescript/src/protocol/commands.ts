@@ -62,6 +62,8 @@ function handle(main: Session, command: Command, { lookUps, send }: SessionState
       return session.finish(command.task, command)
     case 'progress':
       return session.progress(command.task, command.item)
+    case 'referenced':
+      return session.noteReference(command.task)
     case 'leave':
       return session.leave(command.task, command.isReleased, command.isWorking)
     case 'goingOn':

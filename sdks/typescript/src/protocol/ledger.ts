@@ -10,6 +10,7 @@ export interface Batch {
   body: string
   results: Map<string, string>
   released: string[]
+  referenced?: string[]
 }
 
 /**
@@ -28,6 +29,8 @@ export class Ledger {
   readonly unacknowledged = new Set<string>()
   readonly results = new Map<string, string>()
   readonly progress = new Map<string, string>()
+  /** The tasks whose tools have read their references, until a request takes them. */
+  readonly referenced = new Set<string>()
   /** The tasks whose errors have the member `cause`. */
   readonly #acceptingCause = new Set<string>()
   readonly #suspects = new Set<string>()
@@ -62,13 +65,20 @@ export class Ledger {
     return this.workflowSlots === undefined ? undefined : Math.max(0, this.workflowSlots - this.functions.size)
   }
 
+  /** Whether running tools have something to report. */
+  get hasProgress(): boolean {
+    return this.progress.size > 0 || this.referenced.size > 0
+  }
+
   /** Builds the next request, with as many results and as much progress as fit. */
   batch(members: object, hasResults = true): Batch {
     const released = [...this.released]
     this.released.clear()
     const offer = { slots: this.free, workflow_slots: this.freeForWorkflows }
     const release = released.length ? released : undefined
-    const head = JSON.stringify({ ...this.identity, ...offer, release, ...members }).slice(0, -1)
+    const referenced = this.referenced.size ? [...this.referenced] : undefined
+    this.referenced.clear()
+    const head = JSON.stringify({ ...this.identity, ...offer, release, referenced, ...members }).slice(0, -1)
     const suspect = [...this.#suspects].find((task) => this.results.has(task))
     let room = REQUEST_BYTES - Buffer.byteLength(head)
     for (const task of this.#overdue) if (!this.running.has(task) || 'closing' in members) this.#overdue.delete(task)
@@ -97,6 +107,7 @@ export class Ledger {
       body: `${head},"holding":${holding},"results":[${[...results.values()]}],"progress":[${progress}]}`,
       results,
       released,
+      referenced,
     }
   }
 
@@ -151,6 +162,7 @@ export class Ledger {
     if (halves && batch.results.size) this.#mostResults = Math.max(1, batch.results.size >> 1)
     for (const [task, result] of batch.results) this.results.set(task, result)
     for (const task of batch.released) this.released.add(task)
+    for (const task of batch.referenced ?? []) this.referenced.add(task)
   }
 
   /** Handles an invalid request: each result is sent alone, and fails its step if that is invalid, too. */

@@ -128,6 +128,7 @@ export type Command =
   | { type: 'start'; setup: Setup; lease: BigInt64Array }
   | ({ type: 'finish'; task: string } & Outcome)
   | { type: 'progress'; task: string; item: string }
+  | { type: 'referenced'; task: string }
   | { type: 'leave'; task: string; isReleased: boolean; isWorking?: boolean }
   | { type: 'goingOn'; task: string; calls: string[] }
   | { type: 'returned'; task: string }

@@ -127,6 +127,12 @@ export class Session {
     this.ledger.progress.set(task, item)
   }
 
+  /** Reports that a tool has read its reference, as soon as progress could be sent, or else with its result. */
+  noteReference(task: string): void {
+    if (!this.ledger.referenced.size) this.#wakeReporter.notify()
+    this.ledger.referenced.add(task)
+  }
+
   /** Offers no more slots, and says now that it stops, so that the runs of its version do not wait for it. */
   drain(): void {
     this.ledger.headers['x-crane-stopping'] = 'true'
@@ -199,7 +205,7 @@ export class Session {
     let hasResults = true
     while (!this.#isClosed) {
       const now = performance.now()
-      const due = Math.min(this.#reportAt, this.ledger.progress.size ? this.#progressAt : Infinity)
+      const due = Math.min(this.#reportAt, this.ledger.hasProgress ? this.#progressAt : Infinity)
       const { results, released } = this.ledger
       const hasNews = released.size || (this.#isAsking && (results.size || this.#hasNewOffer()))
       if (now < due && !hasNews) {
@@ -224,7 +230,7 @@ export class Session {
 
   #batch(members: object, hasResults: boolean): Batch {
     const now = performance.now()
-    if (this.ledger.progress.size) this.#progressAt = now + PROGRESS_MS
+    if (this.ledger.hasProgress) this.#progressAt = now + PROGRESS_MS
     this.#reportAt = now + 0.9 * this.#heartbeatMs
     this.#offered = this.ledger.free
     this.#offeredForWorkflows = this.ledger.freeForWorkflows ?? 0

@@ -30,6 +30,7 @@ interface Job {
   timer?: NodeJS.Timeout
   controller: AbortController
   isCancelled?: boolean
+  hasReadReference?: boolean
   text?: Text
   /** The last lines of its logger. */
   logged?: string[]
@@ -183,12 +184,15 @@ export class Runner {
 
   #context(job: Job): ToolContext {
     const [{ task, deadline, controller }, { logger, texts }] = [job, this.tools]
+    const readReference = () => this.#readReference(job)
     return {
       runId: task.run_id,
       step: task.step,
       attempt: task.attempt,
       key: task.key,
-      reference: task.call?.reference,
+      get reference() {
+        return readReference()
+      },
       approval: task.call?.approval,
       deadline: Date.now() + Math.floor(deadline - performance.now()),
       traceId: task.trace_id,
@@ -205,6 +209,14 @@ export class Runner {
         return keeping(logger, () => (job.logged ??= []))
       },
     }
+  }
+
+  /** The node learns of the first read, since such a tool probably pays, and another call of it would pay again. */
+  #readReference(job: Job): string | undefined {
+    const { task, accepts, call } = job.task
+    if (!job.hasReadReference && accepts?.includes('referenced')) this.tools.send({ type: 'referenced', task })
+    job.hasReadReference = true
+    return call?.reference
   }
 
   #progress(task: string, data: unknown): void {

@@ -51,7 +51,11 @@ impl Run {
         // This is `None` for a tool that runs in the node, and so has no tasks.
         let delivery_since = catalog.delivery_since(tool.as_str())?;
         let is_once = match self.planned_delivery(step) {
-            Some(delivery) => delivery == Delivery::AtMostOnce,
+            // A task that was offered before new code made its call at most once may have left without a `step_taken`.
+            Some(delivery) => {
+                let since = self.call_state(step).and_then(|it| it.made_at_most_once);
+                delivery == Delivery::AtMostOnce && since.is_none_or(|at| at <= state.attempted_at)
+            }
             // The tool's declaration counts only if it is older than the attempt. Under an earlier declaration, the
             // task may have gone to a worker without a `step_taken`.
             None => {

@@ -34,7 +34,8 @@
 //! * threads: `admit_turn`, `end_join`, `gathered`, `join`, `stop_turn`
 //! * undo: `undo_again`
 //! * waits: `arrived`
-//! * workflow: `follow_awaiting`, `follow_parent`, `raise_all_news`, `take_entry`, `take_proxied`, `try_versions`
+//! * workflow: `follow_awaiting`, `follow_parent`, `note_reference_of_tool`, `raise_all_news`, `take_entry`, `take_proxied`,
+//!   `try_versions`
 //!
 //! # `machine/start.rs`: a call is about to start, and a feature may hold it or make it in another way
 //!
@@ -44,6 +45,7 @@
 //! * child: `start_child`
 //! * fork: `intercept`, `intercept_local`, `try_keep`
 //! * rewinds: `doubt_lost_attempt`, `may_have_been_made`
+//! * workflow: `hold_for_new_code`
 //!
 //! # `machine/advance.rs`: a wait, a group or a loop can go on
 //!

@@ -156,7 +156,7 @@ impl Run {
             let attempt = self.last_attempt(step).next();
             cx.note(Event::StepStarted { input }.of(step, attempt));
             rewinds::doubt_lost_attempt(self, cx, step, attempt);
-        } else {
+        } else if !self.hold_for_new_code(cx, step, &input) {
             self.start_tool(cx, step, input);
         }
         Ok(())

@@ -96,7 +96,7 @@ impl Run {
         self.changes(step).map_or(&[], |changes| &changes.paths)
     }
 
-    /// Whether the code of a local call was seen to read its `reference`, in any attempt. That is not recorded for a
+    /// Whether the code of a function's call was seen to read its `reference`, in any attempt. That is not recorded for a
     /// call that is at most once, and SDKs of earlier releases never report it.
     #[doc(hidden)]
     pub fn has_read_reference(&self, step: StepIndex) -> bool {
@@ -107,7 +107,7 @@ impl Run {
     /// Whether a function's call was recorded as one that may be repeated, and was then made at most once.
     pub(in crate::run) fn is_made_at_most_once(&self, step: StepIndex) -> bool {
         self.call_state(step)
-            .is_some_and(|call| call.is_made_at_most_once)
+            .is_some_and(|call| call.made_at_most_once.is_some())
     }
 
     pub(in crate::run) fn changes(&self, step: StepIndex) -> Option<&Changes> {

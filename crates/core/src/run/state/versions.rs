@@ -11,11 +11,19 @@
 //! before, which `hold` and `keep_back` restore.
 
 use std::collections::BTreeMap;
+use std::fmt;
 use std::sync::Arc;
 
 use crate::event::SourceCode;
-use crate::ids::{Seq, StepIndex};
+use crate::ids::{Seq, StepIndex, ToolName};
 use crate::workflow::{Caller, Version, VersionWish};
+
+/// Knows which code versions the workers have.
+#[doc(hidden)]
+pub trait Deployments: fmt::Debug + Send + Sync {
+    /// Whether workers serve the workflow to the runs of this group, but none with this version.
+    fn is_replaced(&self, workflow: &ToolName, group: Option<&str>, version: Option<&str>) -> bool;
+}
 
 /// The code versions of one function. `None` stands for a worker without a version.
 #[derive(Clone, Debug, Default, PartialEq)]

@@ -22,11 +22,12 @@ use super::skipped::IfCancelled;
 use super::storage::Unused;
 use super::subjects::Subjects;
 use super::unfinished::UnfinishedCalls;
-use super::versions::Versions;
+use super::versions::{Deployments, Versions};
 use crate::event::{CallSite, Divergence, ErrorDetail, RecordedCall};
 use crate::ids::{Address, Attempt, Seq, StepIndex, ToolName};
 use crate::json::Json;
 use crate::run::threads::{Inbox, NextLook};
+use crate::time::Timestamp;
 use crate::workflow::{AnswerStatus, Call, Caller, OverReason};
 
 /// The workflows of a run that have begun.
@@ -156,8 +157,8 @@ pub(in crate::run) struct CallState {
     pub(in crate::run) ended: Seq,
     /// Whether a fork has taken its outcome from the source.
     pub(in crate::run) is_kept: bool,
-    /// Whether the code that began it has made it at most once, which its form does not say.
-    pub(in crate::run) is_made_at_most_once: bool,
+    /// When new code has made it at most once, which its form does not say.
+    pub(in crate::run) made_at_most_once: Option<Timestamp>,
     pub(in crate::run) reference: ReferenceUse,
     pub(in crate::run) cancelling: Cancelling,
     pub(in crate::run) verdict: Option<Box<Verdict>>,
@@ -249,7 +250,7 @@ impl CallState {
             changed: seq,
             ended: seq,
             is_kept,
-            is_made_at_most_once: false,
+            made_at_most_once: None,
             reference: ReferenceUse::Unread,
             cancelling: Cancelling::default(),
             verdict: None,
@@ -366,6 +367,8 @@ pub(in crate::run) struct Functions {
     pub(in crate::run) blocked: BTreeMap<StepIndex, Blocked>,
     /// The calls that their functions abandoned after they had started.
     pub(in crate::run) given_up: BTreeSet<StepIndex>,
+    /// Tells whether the code of a function has been replaced. Only a run with approvals has it.
+    pub(in crate::run) deployments: Option<Arc<dyn Deployments>>,
     /// For each workflow, what the guard has objected to in the current replay, without holding the function yet.
     pub(in crate::run) objections: BTreeMap<StepIndex, Objection>,
 }

@@ -242,8 +242,8 @@ impl Run {
             // With `again`, the SDK sends the call once more when the function reaches it, and does not just wait.
             again: match call.stage {
                 Stage::Ended => false,
-                Stage::Open => self.needs_renewal(record, step),
-                Stage::Asking => self.is_local(step),
+                Stage::Open => self.needs_renewal(record, step) || self.may_get_safeguards(step),
+                Stage::Asking => self.is_local(step) || self.may_get_safeguards(step),
                 Stage::Blocked | Stage::Ready | Stage::Dormant => true,
             },
             keep_for: call

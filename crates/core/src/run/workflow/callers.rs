@@ -95,7 +95,7 @@ impl Run {
     }
 
     /// Whether the workflow is running and its function can still make calls, so that a note in its record matters.
-    fn takes_notes(&self, workflow: StepIndex) -> bool {
+    pub(super) fn takes_notes(&self, workflow: StepIndex) -> bool {
         self.runs_again(workflow) && self.status_of(workflow) == Some(StepStatus::Running)
     }
 
@@ -121,7 +121,7 @@ impl Run {
     }
 
     /// The fact that lets the function of a workflow run again, if it is suspended.
-    fn wake_up(&self, workflow: StepIndex) -> Option<Fact> {
+    pub(super) fn wake_up(&self, workflow: StepIndex) -> Option<Fact> {
         let code = self.code_of(workflow)?;
         let is_suspended = self.step(code)?.wait_reason() == Some(WaitReason::Suspended);
         is_suspended.then(|| self.about(code, Event::StepRetryRequested))

@@ -89,6 +89,8 @@ impl Deciding<'_, '_> {
                 self.commit()?;
             } else if self.run.needs_renewal(self.record()?, step) && !self.is_stopped() {
                 self.renew(step, call)?;
+            } else if is_recorded && self.run.may_get_safeguards(step) && !self.is_stopped() {
+                self.tighten_tool_call(step, call)?;
             }
             self.reply.sent.push(step);
         }

@@ -2,7 +2,8 @@
 //!
 //! A step that may be repeated and reads its reference probably sends it as an idempotency key. Its attempts then have
 //! their effect once, but another call has another reference, and would have it again. So the guards want to know of
-//! such a step. An SDK reports the read with its next entry, which costs no write of its own.
+//! such a step. An SDK reports the read with its next entry, which costs no write of its own. The worker of a tool
+//! reports it to the task queues, from which the run's actor takes it along with other commands.
 //!
 //! The guard can also *withhold* the reference from an attempt (`guard/renames.rs`). The SDK then stops the code that
 //! asks for it.
@@ -13,20 +14,37 @@ use super::entry::{CutShort, Deciding};
 use crate::event::Note;
 use crate::ids::StepIndex;
 use crate::plan::Delivery;
-use crate::run::{Outcome, Phase};
+use crate::run::machine::context::Context;
+use crate::run::{Outcome, Phase, Run};
 use crate::tool::{ErrorKind, ToolError};
 use crate::workflow::WorkflowEntry;
 
 const STOPPED: &str =
     "the step was stopped when it read its reference, since it may repeat a recorded call";
 
+impl Run {
+    /// Notes that a tool has read its reference, if a function has called it and may still make an equal call.
+    pub(in crate::run) fn note_reference_of_tool(&self, cx: &mut Context<'_>, step: StepIndex) {
+        if let Some((workflow, call)) = self.parent_of(step).zip(self.recorded_call(step))
+            && self.is_read_news(step)
+            && self.takes_notes(workflow)
+        {
+            cx.note(self.noted(workflow, &Note::ReferenceRead(call.id.clone())));
+        }
+    }
+
+    /// Whether a read of its reference gives a call a safeguard that it does not have yet.
+    fn is_read_news(&self, step: StepIndex) -> bool {
+        !self.has_read_reference(step) && self.delivery(step) == Delivery::AtLeastOnce
+    }
+}
+
 impl Deciding<'_, '_> {
     /// Notes the steps that an entry reports as having read their references for the first time.
     pub(super) fn note_references(&mut self, entry: &WorkflowEntry) -> Result<(), CutShort> {
         for id in &entry.referenced {
             if let Some(step) = self.run.local_call(self.reply.code, id)
-                && !self.run.has_read_reference(step)
-                && self.run.delivery(step) == Delivery::AtLeastOnce
+                && self.run.is_read_news(step)
             {
                 self.note_unless_cancelled(&Note::ReferenceRead(id.clone()))?;
             }

@@ -10,7 +10,7 @@ use std::sync::Arc;
 use crate::event::{Event, TaskLease};
 use crate::ids::{Seq, StepIndex};
 use crate::run::machine::context::Context;
-use crate::run::state::versions::Versions;
+use crate::run::state::versions::{Deployments, Versions};
 use crate::run::{Phase, Run};
 use crate::workflow::{ServedVersion, VersionWish};
 
@@ -40,6 +40,30 @@ impl Run {
     pub fn version_wish(&self, code: StepIndex) -> Option<&VersionWish> {
         let record = self.record_around(code).filter(|_| !self.is_replay());
         record.map(|record| &record.versions.wish)
+    }
+
+    /// Gives later turns a way to ask which code the workers have. `make` is called only if the run may need that.
+    #[doc(hidden)]
+    pub fn watch_deployments(&mut self, make: impl FnOnce() -> Arc<dyn Deployments>) {
+        let may_be_approved = !self.facts.agenda.held.is_empty() || self.facts.approvals.is_used();
+        if may_be_approved && self.facts.workflows.is_used() {
+            self.live.functions.deployments.get_or_insert_with(make);
+        }
+    }
+
+    /// Whether the next attempt of a workflow's function will have other code than its latest one. Only decisions may
+    /// ask, since the answer is not in the journal.
+    pub(super) fn has_replaced_code(&self, workflow: StepIndex) -> bool {
+        let (Some(deployments), Some(record), Some(name)) = (
+            &self.live.functions.deployments,
+            self.record(workflow),
+            self.tool(workflow),
+        ) else {
+            return false;
+        };
+        let group = (self.accepted.as_ref()).and_then(|it| it.worker_group.as_deref());
+        self.runs_again(workflow)
+            && deployments.is_replaced(name, group, record.versions.latest.as_deref())
     }
 
     fn versions_mut(&mut self, code: StepIndex) -> Option<&mut Versions> {

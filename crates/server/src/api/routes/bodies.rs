@@ -54,6 +54,7 @@ pub(super) fn describe(schemas: &mut Value) {
         named::<work::DescribedCallResult>,
         named::<work::DescribedEntry>,
         named::<work::DescribedTaskError>,
+        named::<work::DescribedWorkRequest>,
         named::<work::RecordedError>,
         named::<work::ResultType>,
         named::<work::SentResponse>,

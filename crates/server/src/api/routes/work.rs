@@ -247,10 +247,10 @@ struct Understood {
 
 async fn respond(api: &Api, worked: WorkReply) -> Result<Response, ApiError> {
     let runtime = api.node.runtime();
-    let has_function = worked.tasks.iter().any(|task| task.function.is_some());
+    let has_workflow = worked.tasks.iter().any(is_of_workflow);
     let understood = Understood {
         causes: !worked.tasks.is_empty() && runtime.takes_causes().await,
-        drops: has_function && runtime.takes_drops().await,
+        drops: has_workflow && runtime.takes_drops().await,
     };
     let notice = |(task, reason): (Arc<str>, StopReason)| TaskNotice {
         task: task.to_string(),
@@ -279,7 +279,13 @@ async fn respond(api: &Api, worked: WorkReply) -> Result<Response, ApiError> {
     answer::json(StatusCode::OK, &response)
 }
 
+/// Whether a task is the function of a workflow, or a call that such a function has made.
+fn is_of_workflow(task: &AssignedTask) -> bool {
+    task.function.is_some() || task.called_by.is_some()
+}
+
 fn task(given: AssignedTask, understood: Understood) -> Task {
+    let takes_reads = understood.drops && is_of_workflow(&given);
     let takes_drops = understood.drops && given.function.is_some();
     Task {
         task: given.task.to_string(),
@@ -311,7 +317,7 @@ fn task(given: AssignedTask, understood: Understood) -> Task {
             ("cause", understood.causes),
             ("stay", given.may_stay),
             ("drop", takes_drops),
-            ("referenced", takes_drops),
+            ("referenced", takes_reads),
         ]
         .into_iter()
         .filter(|(_, is_accepted)| *is_accepted)

@@ -53,6 +53,7 @@ class Batch:
     body: bytes
     results: dict[str, bytes]
     released: frozenset[str]
+    referenced: frozenset[str] = frozenset()
     sent_at: float = field(default_factory=lease.now)
 
 
@@ -90,6 +91,8 @@ class Ledger:
         """Stopped tasks whose late outputs are on their way. Requests name them, so that their undos wait for those."""
         self.results: dict[str, bytes] = {}
         self.progress: dict[str, bytes] = {}
+        self.referenced: set[str] = set()
+        """The tasks whose tools have read their references, until a request takes them."""
         self._accepting_cause: set[str] = set()
         """The held tasks whose errors have the member `cause`."""
         self._suspects: set[str] = set()
@@ -105,6 +108,11 @@ class Ledger:
         """How many more functions the worker can take."""
         return 0 if self.is_paused else max(0, (self.workflow_slots or 0) - len(self.workflows))
 
+    @property
+    def has_progress(self) -> bool:
+        """Whether running tools have something to report."""
+        return bool(self.progress or self.referenced)
+
     def batch(self, has_results: bool = True, /, **members: object) -> Batch:
         """Builds the next request, with as many results and as much progress as fit."""
         members = {**self.identity, "slots": self.free, **members}
@@ -112,6 +120,8 @@ class Ledger:
             members["workflow_slots"] = self.free_for_workflows
         if self.released:
             members.setdefault("release", self.released)
+        if referenced := frozenset(self.referenced):
+            members["referenced"], self.referenced = self.referenced, set()
         self._overdue &= self.running
         overdue = self._overdue | (set(self.working) - self.released) if self.working else self._overdue
         overdue = overdue | self.late if self.late else overdue
@@ -120,7 +130,7 @@ class Ledger:
         if not (has_results and (self.results or self.progress)):
             members["holding"] = named
             body = b'%b,"results":[],"progress":[%b]}' % (encode_plain(members)[:-1], b",".join(going_on))
-            return Batch(body, {}, frozenset(self.released))
+            return Batch(body, {}, frozenset(self.released), referenced)
         room = _REQUEST_BYTES - len(encode(members)) - sum(map(len, named)) - 3 * len(named)
         room -= sum(map(len, going_on)) + len(going_on)
         suspect = next((task for task in self._suspects if task in self.results), None)
@@ -131,7 +141,7 @@ class Ledger:
             progress, _ = _take(self.progress, room)
         members["holding"] = named.difference(results)
         parts = (encode(members)[:-1], b",".join(results.values()), b",".join([*progress.values(), *going_on]))
-        return Batch(b'%b,"results":[%b],"progress":[%b]}' % parts, results, frozenset(self.released))
+        return Batch(b'%b,"results":[%b],"progress":[%b]}' % parts, results, frozenset(self.released), referenced)
 
     def _report_going_on(self, named: set[str]) -> list[bytes]:
         """The progress of the ended functions. Every request has it, since a run's next owner has to learn it too."""
@@ -165,6 +175,7 @@ class Ledger:
     def restore(self, batch: Batch, halves: bool) -> None:
         """Keeps the results of a failed request. If it `halves` them, the others pass one that a firewall dislikes."""
         self.results |= batch.results
+        self.referenced |= batch.referenced
         if halves and batch.results:
             self._most_results = max(1, len(batch.results) // 2)
 

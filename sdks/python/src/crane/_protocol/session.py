@@ -166,6 +166,13 @@ class Session:
                     self._wake_reporter.notify()
                 self._ledger.progress[task] = item
 
+    def note_reference(self, task: str) -> None:
+        """Reports that a tool has read its reference, as soon as progress could be sent, or else with its result."""
+        with self._lock:
+            if not self._ledger.referenced:
+                self._wake_reporter.notify()
+            self._ledger.referenced.add(task)
+
     def drain(self) -> None:
         """Offers no more slots, and says now that it stops, so that the runs of its version do not wait for it."""
         with self._lock:
@@ -309,7 +316,7 @@ class Session:
         with self._lock:
             while not self._is_closed:
                 now, due = time.monotonic(), self._report_at
-                if self._ledger.progress:
+                if self._ledger.has_progress:
                     due = min(due, self._progress_at)
                 has_report = self._ledger.results or self._ledger.free != self._offered or self._has_workflow_report()
                 if now >= due or (self._is_asking and has_report):
@@ -328,7 +335,7 @@ class Session:
 
     def _batch(self, has_results: bool, **members: object) -> Batch:
         now = time.monotonic()
-        if self._ledger.progress:
+        if self._ledger.has_progress:
             self._progress_at = now + _PROGRESS_SECONDS
         self._report_at = now + 0.9 * self._heartbeat
         self._offered, self._offered_workflows = self._ledger.free, self._ledger.free_for_workflows

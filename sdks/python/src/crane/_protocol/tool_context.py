@@ -49,6 +49,8 @@ class Context:
     """The `reference` and the `approval` as the node has sent them. Without them, the reference follows from `key`."""
     logged: deque[str] | None = field(default=None, init=False, repr=False, compare=False)
     """The last lines of `logger`."""
+    on_reference: Callable[[], object] | None = field(default=None, init=False, repr=False, compare=False)
+    """Called when `reference` is first read."""
 
     @classmethod
     def of(cls, task: Mapping[str, Any]) -> "Context":
@@ -69,6 +71,9 @@ class Context:
     @property
     def reference(self) -> str:
         """Identifies this call to other services, as an idempotency key or to look it up by. It has 32 hex digits."""
+        if report := self.on_reference:
+            self.on_reference = None
+            report()
         return reference_from(self.key) if self.facts is None else reference_in(self.facts)
 
     @property

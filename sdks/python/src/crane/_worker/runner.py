@@ -16,6 +16,7 @@ from typing import Any, cast
 from pydantic_core import from_json
 
 from .._client.starter import calling_tool
+from .._compat import accepts_referenced
 from .._engine import around, recorded_errors
 from .._engine.around import Around
 from .._engine.host import Host, Hosting
@@ -240,6 +241,8 @@ class Runner:
             context.deadline -= delay
             context.on_progress = functools.partial(self._session.progress, task["task"])
             context.on_text = functools.partial(self._add_text, task["task"])
+            if accepts_referenced(task):
+                context.on_reference = functools.partial(self._session.note_reference, task["task"])
             job = self._jobs[task["task"]] = _Job(task["task"], task, context, asked_at)
             self._running[job.id] = self._loop.create_task(self._run(job, received))
         for stop in stops:

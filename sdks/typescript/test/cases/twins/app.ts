@@ -47,6 +47,7 @@ const payers = {
   once: step('once', pay, { idempotent: false }),
   once_tool: worker.tool('once_tool', { input, run: pay, idempotent: false, breaker }),
   keyed: step('keyed', pay),
+  keyed_tool: worker.tool('keyed_tool', { input, run: pay, breaker }),
   unsure: step('unsure', pay, { reconcile: 'ask' }),
   asking: step('asking', pay, { idempotent: false, approve: large }),
   guarded: worker.tool('guarded', { input, run: pay, approve: rule, reconcile: 'ask' }),

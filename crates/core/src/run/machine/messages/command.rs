@@ -164,6 +164,8 @@ pub enum Command {
     ChildReported(StepIndex, Seq, ChildReport),
     /// The child of this step seems to have ended. This is only a hint, on which the run asks the child for its state.
     ChildChanged(Address),
+    /// The tool of this step has read its `reference`, as its worker reports.
+    ReferenceRead(StepIndex),
     /// What the actor has found in the [runs that it had to read](crate::Run::runs_to_read), by their steps.
     OtherRunsSeen(Box<[(StepIndex, Sighting)]>),
     /// The response to an [`Effect::Gather`](super::Effect::Gather) for this attempt of an inbox call. It is never refused.

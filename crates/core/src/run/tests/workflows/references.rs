@@ -36,3 +36,30 @@ fn a_report_does_not_keep_a_cancelled_run_from_ending() {
     flow.say(json!({"referenced": ["a"], "results": [done("a")]}));
     assert_eq!(flow.bench.run.status(), RunStatus::Cancelled);
 }
+
+#[test]
+fn a_tool_that_has_read_its_reference_is_called_again_with_a_warning() {
+    const FIND: &str = "order.orders__find.1";
+    let find = |id| option(tool(id, "orders.find"), "retry", json!({"max_attempts": 1}));
+    for (error, may_hide_effect) in [
+        (ToolError::new(ErrorKind::Transient, "lost"), true),
+        (ToolError::permanent("declined"), false),
+    ] {
+        for has_read in [false, true] {
+            let mut flow = Flow::dropping();
+            flow.say(json!({"calls": [find("claim7.1")]}));
+            if has_read {
+                let step = flow.bench.index(FIND);
+                let read = || vec![Command::ReferenceRead(step)];
+                flow.try_commands(read());
+                assert!(flow.bench.run.has_read_reference(step));
+                flow.try_commands(read());
+                assert!(flow.last.records.is_empty());
+            }
+            flow.report(FIND, Outcome::Failed(error.clone()));
+            flow.say(json!({"calls": [find("claim7.2")]}));
+            let expected = (may_hide_effect && has_read).then_some("repeated_effect");
+            assert_eq!(flow.warned("kind"), Vec::from_iter(expected));
+        }
+    }
+}

@@ -156,7 +156,6 @@ fn the_further_attempts_of_a_call_keep_the_options_of_its_first() {
 
 #[test]
 fn a_tool_call_that_starts_over_takes_the_delivery_of_its_caller() {
-    const FIND: &str = "order.orders__find.1";
     let mut flow = Flow::new();
     flow.say(json!({"calls": [tool("f", "orders.find")]}));
     flow.report(FIND, Outcome::Failed(ToolError::permanent("no")));
@@ -166,4 +165,107 @@ fn a_tool_call_that_starts_over_takes_the_delivery_of_its_caller() {
     flow.say(json!({ "calls": [strict] }));
     let deliveries = Vec::from_iter(starts(&flow.last).map(|start| start.delivery));
     assert_eq!(deliveries, [Delivery::AtMostOnce]);
+}
+
+const FIND: &str = "order.orders__find.1";
+
+fn find(delivery: Delivery) -> Value {
+    match delivery {
+        Delivery::AtLeastOnce => tool("f", "orders.find"),
+        Delivery::AtMostOnce => option(tool("f", "orders.find"), "delivery", json!("at_most_once")),
+    }
+}
+
+fn deliveries(flow: &Flow) -> Vec<Delivery> {
+    let tools = starts(&flow.last).filter(|start| start.address.as_str() == FIND);
+    tools.map(|start| start.delivery).collect()
+}
+
+/// A run whose function has made this call on the version `v1`.
+fn made_on_v1(call: Value) -> Flow {
+    let mut flow = Flow::new();
+    flow.take_as("order", "v1");
+    flow.say(json!({ "calls": [call] }));
+    flow
+}
+
+/// Whether the record that a function has got asks it to send its call of the tool again.
+fn is_asked_for(record: &Answer) -> bool {
+    (record.record.iter()).any(|item| &*item.id == "f" && item.again)
+}
+
+/// Workers that all have this version.
+#[derive(Debug)]
+struct Deployed(&'static str);
+
+impl crate::run::Deployments for Deployed {
+    fn is_replaced(&self, _: &crate::ToolName, _: Option<&str>, version: Option<&str>) -> bool {
+        version != Some(self.0)
+    }
+}
+
+/// A run whose call of a tool is approved while its function is suspended, and the workers have this version.
+fn approved_under(version: &'static str) -> Flow {
+    let mut flow = made_on_v1(approved(find(Delivery::AtLeastOnce)));
+    flow.say(json!({"suspend": true}));
+    (flow.bench.run).watch_deployments(|| Arc::new(Deployed(version)));
+    flow.turn([answer(FIND, json!({"approved": true}))]);
+    flow
+}
+
+#[test]
+fn a_tool_call_that_waits_for_its_approval_takes_the_delivery_of_new_code() {
+    for delivery in [Delivery::AtLeastOnce, Delivery::AtMostOnce] {
+        let mut flow = made_on_v1(approved(find(Delivery::AtLeastOnce)));
+        assert!(!is_asked_for(&flow.replay_on("v1")));
+        assert!(is_asked_for(&flow.replay_on("v2")));
+        flow.say(json!({"calls": [approved(find(delivery))]}));
+        assert_eq!(deliveries(&flow), []);
+        flow.turn([answer(FIND, json!({"approved": true}))]);
+        assert_eq!(deliveries(&flow), [delivery]);
+    }
+}
+
+#[test]
+fn an_approved_tool_call_waits_for_the_code_that_has_replaced_its_own() {
+    assert_eq!(deliveries(&approved_under("v1")), [Delivery::AtLeastOnce]);
+    for delivery in [Delivery::AtLeastOnce, Delivery::AtMostOnce] {
+        let mut flow = approved_under("v2");
+        assert_eq!(flow.started(), ["order:code"]);
+        assert!(is_asked_for(&flow.take_as("order", "v2")));
+        flow.say(json!({"calls": [approved(find(delivery))]}));
+        assert_eq!(deliveries(&flow), [delivery]);
+        assert_eq!(
+            flow.bench.run.last_attempt(flow.bench.index(FIND)),
+            Attempt(1)
+        );
+    }
+}
+
+#[test]
+fn an_approved_tool_call_begins_as_recorded_if_new_code_does_not_send_it() {
+    let mut flow = approved_under("v2");
+    flow.pass(crate::limits::NEW_CODE_WAIT.as_secs());
+    assert_eq!(deliveries(&flow), [Delivery::AtLeastOnce]);
+}
+
+#[test]
+fn a_tool_call_takes_the_delivery_of_new_code_only_until_a_worker_may_have_it() {
+    for (is_queued, delivery) in [(true, Delivery::AtMostOnce), (false, Delivery::AtLeastOnce)] {
+        let mut flow = made_on_v1(find(Delivery::AtLeastOnce));
+        let (step, attempt) = (flow.bench.index(FIND), Attempt(1));
+        if is_queued {
+            let kind = crate::event::WaitKind::NoWorker;
+            flow.try_commands(vec![Command::StepQueued {
+                step,
+                attempt,
+                kind,
+            }]);
+        }
+        assert_eq!(is_asked_for(&flow.replay_on("v2")), is_queued);
+        flow.say(json!({"calls": [find(Delivery::AtMostOnce)]}));
+        assert_eq!(flow.bench.run.delivery(step), delivery);
+        let mut events = flow.last.records.iter().map(|record| &record.event);
+        assert_eq!(events.any(Event::makes_call_at_most_once), is_queued);
+    }
 }

@@ -142,7 +142,7 @@ impl Run {
             Note::ReferenceWithheld(call) => {
                 record.find_mut(&call)?.reference = ReferenceUse::Withheld;
             }
-            Note::MadeAtMostOnce(call) => record.find_mut(&call)?.is_made_at_most_once = true,
+            Note::MadeAtMostOnce(call) => record.find_mut(&call)?.made_at_most_once = Some(at),
             Note::IfCancelled(noted) => record.if_cancelled.follow(noted),
             Note::Rules(version) => record.rules = version,
             Note::SignalsUnread { unread, read } => {

@@ -30,6 +30,21 @@ pub(in crate::api) struct WorkRequest {
     pub(in crate::api) workflow_slots: Option<usize>,
     pub(in crate::api) group: Option<String>,
     pub(in crate::api) new_runs: Option<bool>,
+    pub(in crate::api) referenced: Vec<String>,
+}
+
+/// What a worker sends: any of its results, progress and heartbeats, and whether it asks for tasks.
+#[derive(Serialize, ToSchema)]
+#[schema(as = WorkRequest)]
+#[allow(dead_code, reason = "read by the derive alone")]
+pub(super) struct DescribedWorkRequest {
+    #[serde(flatten)]
+    #[schema(inline)]
+    released: crane_api_types::WorkRequest,
+    /// The tasks whose tools have read their `reference`. Name a task only if it accepts `referenced`, and no later than
+    /// with its result.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    referenced: Vec<String>,
 }
 
 /// A [`crane_api_types::TaskResult`] as it is read.

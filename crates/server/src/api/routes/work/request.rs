@@ -132,7 +132,7 @@ pub(super) fn read(
         .into_iter()
         .map(|task| (task.into(), TaskReport::Release));
     let ends: Vec<_> = results.chain(released).collect();
-    let update = WorkerUpdate {
+    let mut update = WorkerUpdate {
         is_anonymous: sent.session.is_none(),
         session: match sent.session {
             Some(session) => session_id(caller, &session),
@@ -166,6 +166,10 @@ pub(super) fn read(
         relay: None,
     };
     permit(caller, &update, &mut check)?;
+    for task in &sent.referenced {
+        permit_task(caller, task)?;
+        update.add_reference_read(task);
+    }
     check.finish().map(|()| (update, ends))
 }
 
