@@ -1,13 +1,14 @@
 //! The preview of a fork, and its *guard*: the refusal of a fork that may make an at-most-once call again which is in
-//! doubt or has completed, unless the request names that call. The core finds such calls in one run, and this file takes
-//! it through the source's children.
+//! doubt or has completed, unless the request names that call. A fork that is accepted warns of every call that it may
+//! repeat unnamed. The core finds such calls in one run, and this file takes it through the source's children.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use crane_core::run::{CompletedCall, Preview, Reuse, Submission, Trail, Unsettled};
+use crane_core::run::{EffectState, Preview, Reuse, StandingCall, Submission, Trail, Unsettled};
 use crane_core::tool::ToolCatalog;
 use crane_core::{Run, RunId};
+use crane_store::ClusterFeature;
 
 use super::{Runtime, children};
 use crate::mail::submit::{Derived, ForkGuard, Request, SubmitError, read_to_submit};
@@ -21,17 +22,17 @@ struct Outlook {
     preview: Preview,
     /// The first of those that may still be running.
     running: Option<String>,
-    completed: Vec<CompletedCall>,
+    standing: Vec<StandingCall>,
 }
 
 /// Whether a guard could refuse this fork. Finding out takes a preview, which costs as much as starting the fork.
 pub(super) fn may_matter(guard: &ForkGuard, source: &Run, fork: &Submission) -> bool {
     let unsettled = unsettled_of(fork);
-    let (calls, trails) = source.completed_calls(&Trail::new(source.id, &[]), &Reuse::default());
-    let has_completed = !calls.is_empty() || !trails.is_empty();
+    let (calls, trails) = source.standing_calls(&Trail::new(source.id, &[]), &Reuse::default());
+    let has_standing = !calls.is_empty() || !trails.is_empty();
     let has_unsettled = !unsettled.calls.is_empty() || !unsettled.children.is_empty();
     !guard.repeat.is_empty()
-        || has_completed
+        || has_standing
         || has_unsettled
         || source.unknown_calls().next().is_some()
 }
@@ -52,14 +53,16 @@ impl Runtime {
     pub async fn preview_with_completed_calls(
         &self,
         request: &Request,
-    ) -> Result<(Preview, Vec<CompletedCall>), SubmitError> {
+    ) -> Result<(Preview, Vec<StandingCall>), SubmitError> {
         let unguarded = Request {
             fork_guard: None,
             ..request.clone()
         };
         let fork = Box::pin(self.check_request(&unguarded, None)).await?;
         let outlook = Box::pin(self.outlook(request, fork)).await?;
-        Ok((outlook.preview, outlook.completed))
+        let mut completed = outlook.standing;
+        completed.retain(|call| call.state == EffectState::Done);
+        Ok((outlook.preview, completed))
     }
 
     /// Checks the guard of a fork as [`Runtime::submit`] would, on any node. No run is created.
@@ -92,7 +95,40 @@ impl Runtime {
             );
             return Err(SubmitError::Invalid(vec![finding("source", message)]));
         }
-        require_named(guard, outlook.preview.unknown_outcomes, &outlook.completed)
+        require_named(guard, outlook.preview.unknown_outcomes, &outlook.standing)
+    }
+
+    /// Lets a fork that is about to be created warn of the at-most-once calls that it may make again, apart from those
+    /// that the request names.
+    pub(super) async fn foresee_repeats(
+        &self,
+        request: &Request,
+        fork: &mut Submission,
+    ) -> Result<(), SubmitError> {
+        let Some(Derived::Fork { source, from, .. }) = request.derived.as_deref() else {
+            return Ok(());
+        };
+        let guard = request.fork_guard.iter();
+        let repeat = BTreeSet::from_iter(guard.flat_map(|it| &it.repeat).map(String::as_str));
+        let is_unnamed =
+            |call: &StandingCall| !call.named && !repeat.contains(call.at.via.as_str());
+        // Most sources have no such call, and need no dry run.
+        let (trail, nothing) = (Trail::new(*source, from), Reuse::default());
+        let has_any = self
+            .calls_outside(trail, &nothing)
+            .await?
+            .iter()
+            .any(is_unnamed);
+        if !has_any || !self.services.confirms(ClusterFeature::Drops).await? {
+            return Ok(());
+        }
+        let (preview, reuse) = self.dry_run(fork.clone()).await?;
+        let mut calls = Box::pin(self.repeated_calls(*source, from, &preview, reuse)).await?;
+        calls.retain(is_unnamed);
+        if let Some(inheritance) = &mut fork.inheritance {
+            inheritance.foresee_repeats(calls);
+        }
+        Ok(())
     }
 
     /// Lets the run see which calls' code (their *bodies*) is still running in workers after their attempts ended.
@@ -107,7 +143,7 @@ impl Runtime {
         let unsettled = unsettled_of(&fork);
         let (mut preview, reuse) = self.dry_run(fork).await?;
         let running = Box::pin(self.add_unsettled(&mut preview, unsettled)).await?;
-        let completed = match request.derived.as_deref() {
+        let standing = match request.derived.as_deref() {
             Some(Derived::Fork { source, from, .. }) => {
                 Box::pin(self.repeated_calls(*source, from, &preview, reuse)).await?
             }
@@ -116,7 +152,7 @@ impl Runtime {
         Ok(Outlook {
             preview,
             running,
-            completed,
+            standing,
         })
     }
 
@@ -152,19 +188,19 @@ impl Runtime {
         Ok(running)
     }
 
-    /// The completed at-most-once calls that the previewed fork may make again.
+    /// The at-most-once calls that stand, and that the previewed fork may make again.
     async fn repeated_calls(
         &self,
         source: RunId,
         from: &[String],
         preview: &Preview,
         mut reuse: Reuse,
-    ) -> Result<Vec<CompletedCall>, SubmitError> {
+    ) -> Result<Vec<StandingCall>, SubmitError> {
         let may_call = preview.may_call();
         let mut calls = self.calls_outside(Trail::new(source, from), &reuse).await?;
-        calls.retain(|call| may_call(call.via.as_str()));
+        calls.retain(|call| may_call(call.at.via.as_str()));
         // The fork's children may keep some of them. That takes a dry run of each, which most forks do not need.
-        if calls.iter().all(|call| call.run_id == source) || reuse.children.is_empty() {
+        if calls.iter().all(|call| call.at.run_id == source) || reuse.children.is_empty() {
             return Ok(calls);
         }
         while let Some(order) = reuse.children.pop() {
@@ -180,20 +216,20 @@ impl Runtime {
             }
         }
         calls = self.calls_outside(Trail::new(source, from), &reuse).await?;
-        calls.retain(|call| may_call(call.via.as_str()));
+        calls.retain(|call| may_call(call.at.via.as_str()));
         Ok(calls)
     }
 
-    /// The completed at-most-once calls that are not reused, along a trail and all that follow from it.
+    /// The at-most-once calls that stand and are not reused, along a trail and all that follow from it.
     async fn calls_outside(
         &self,
         first: Trail,
         reuse: &Reuse,
-    ) -> Result<Vec<CompletedCall>, SubmitError> {
+    ) -> Result<Vec<StandingCall>, SubmitError> {
         let (mut open, mut found) = (vec![first], Vec::new());
         while let Some(trail) = open.pop() {
             if let Some(run) = self.read_for_fork(trail.run).await? {
-                let (calls, trails) = run.completed_calls(&trail, reuse);
+                let (calls, trails) = run.standing_calls(&trail, reuse);
                 found.extend(calls);
                 open.extend(trails.into_iter().rev());
             }
@@ -231,17 +267,17 @@ fn unsettled_of(fork: &Submission) -> Unsettled {
     source.map_or_else(Unsettled::default, |source| source.unsettled().clone())
 }
 
-/// Refuses a fork unless its guard names exactly the calls that it may make again. It need not name a `completed` call
-/// that `from` has named.
+/// Refuses a fork unless its guard names the `unknown` calls, and the completed ones that `from` does not name. It may
+/// name the other `standing` calls too, but nothing else.
 fn require_named(
     guard: &ForkGuard,
     unknown: Vec<String>,
-    completed: &[CompletedCall],
+    standing: &[StandingCall],
 ) -> Result<(), SubmitError> {
     let mut seen = BTreeSet::from_iter(guard.repeat.iter().map(String::as_str));
-    let required = completed.iter().filter(|call| !call.named);
+    let required = (standing.iter()).filter(|call| call.state == EffectState::Done && !call.named);
     let required =
-        (unknown.iter().map(String::as_str)).chain(required.map(|call| call.via.as_str()));
+        (unknown.iter().map(String::as_str)).chain(required.map(|call| call.at.via.as_str()));
     let unnamed = Vec::from_iter(
         required
             .filter(|step| seen.insert(*step))
@@ -252,7 +288,7 @@ fn require_named(
         return Err(SubmitError::UnknownOutcomes { all, unnamed });
     }
     let mut repeated = BTreeSet::from_iter(unknown.iter().map(String::as_str));
-    repeated.extend(completed.iter().map(|call| call.via.as_str()));
+    repeated.extend(standing.iter().map(|call| call.at.via.as_str()));
     let names = guard.repeat.iter().enumerate();
     let findings = Vec::from_iter(names.filter(|(_, step)| !repeated.contains(step.as_str())).map(|(index, step)| {
         let message = format!(

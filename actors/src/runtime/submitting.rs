@@ -134,6 +134,9 @@ impl Runtime {
             return self.known(run, hash);
         }
         let mut submission = self.check_request(request, hash).await?;
+        if submission.inheritance.is_some() {
+            Box::pin(self.foresee_repeats(request, &mut submission)).await?;
+        }
         let option = submission.plan.as_ref().and_then(|plan| plan.new_option());
         if let Some(option) = option.filter(|_| request.order.is_none()) {
             Box::pin(self.check_option(option)).await?;

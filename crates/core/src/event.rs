@@ -68,6 +68,8 @@ pub use addition::Addition;
 pub use child::{ChildEnd, Command, FailedItem, ParentOrder, Restart, Restarts};
 pub(crate) use class::Class;
 pub use failure::FailureReason;
+#[doc(hidden)]
+pub use fork::ForkedCall;
 pub use fork::{Remembered, RememberedItems, TakenItems};
 pub(crate) use journal::{JournalEvent, StoredNote};
 pub(crate) use lease::Taken;

@@ -74,7 +74,7 @@ pub use effects::{
 };
 pub use fork::{ChildRecord, Forgotten, Inheritance, Preview, Unsettled};
 #[doc(hidden)]
-pub use fork::{CompletedCall, Reuse, Trail};
+pub use fork::{Reuse, StandingCall, Trail};
 pub use machine::check::FoldError;
 pub(crate) use machine::messages::child::{CallerWait, EndDetail, Order, Report, ReportedEnd};
 pub use machine::messages::child::{

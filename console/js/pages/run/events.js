@@ -38,6 +38,7 @@ const DETAILS = {
   other_run_seen: ({ stands }) =>
     `${{ reconcile: "a call with reconcile", at_most_once: "an at-most-once call" }[stands] ?? "no call"} stands in its run`,
   run_rewound: ({ extent }) => (extent === "resent" ? "a lost run may have had its key" : `the rewind is ${extent}`),
+  repeats_foreseen: ({ calls }) => calls.map(({ step }) => step).join(", "),
   earlier_turns_named: () => "so that it repeats none of their calls unnoticed",
   request_hashed: () => "so that no other request can use its idempotency key",
   people_named: ({ on_behalf_of: person, submitters = [], persons = [] }) =>

@@ -16,6 +16,7 @@ use serde_json::Value;
 use strum::{IntoStaticStr, VariantNames};
 
 use super::accepted::RequestHash;
+use super::fork::ForkedCall;
 use super::reconcile::{Reconcile, RepeatOrder, Settled};
 use super::rewind::Rewound;
 use super::standing::Sighting;
@@ -126,6 +127,12 @@ pub enum AddedEvent {
     /// The node has read the step's child run, or the run that it started, to learn whether an at-most-once call stands
     /// there: `stands` is `nothing`, `at_most_once` or `reconcile`.
     OtherRunSeen(Sighting),
+    /// The fork may make these at-most-once calls of its source again, and nobody has named them. It warns of each when it
+    /// starts.
+    RepeatsForeseen {
+        /// The first of them.
+        calls: Vec<ForkedCall>,
+    },
     /// The signal just received was sent to this name, which only reads like the place of a link, such as `paid@page.3`.
     SignalNamed {
         /// The name.

@@ -57,6 +57,7 @@ impl AddedEvent {
             | Self::RunRewound(_)
             | Self::RewindCleared {}
             | Self::EarlierTurnsNamed { .. }
+            | Self::RepeatsForeseen { .. }
             | Self::TextStopped { .. }
             | Self::GroundsNoted(_) => Class::Other,
         }

@@ -9,9 +9,21 @@ use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
 
-use crate::ids::Seq;
+use crate::ids::{Address, RunId, Seq};
 use crate::json::Json;
 use crate::tool::ToolError;
+
+/// An at-most-once call that a fork may make again.
+#[doc(hidden)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct ForkedCall {
+    /// The run that has made the call: the source, a run below it, or one from which it has kept a step.
+    pub run_id: RunId,
+    /// The address of the call in that run.
+    pub step: Address,
+    /// The step of the source that stands for the call, and that `repeat` names.
+    pub via: Address,
+}
 
 /// A step of the source that a fork may keep.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
@@ -38,7 +50,7 @@ pub struct Remembered {
     pub child_end: Option<Box<super::ChildEnd>>,
     /// Its child run, with the hash of its place and the items around it.
     #[serde(default, rename = "_child")]
-    pub child: Option<(crate::RunId, u128)>,
+    pub child: Option<(RunId, u128)>,
     /// The items of that run, if it has carried out a slice.
     #[serde(default, rename = "_items")]
     pub items: Option<Arc<RememberedItems>>,

@@ -17,7 +17,6 @@
 //! and both use the same [`key`].
 
 mod children;
-mod completed;
 mod from;
 mod items;
 mod keep;
@@ -28,13 +27,16 @@ mod records;
 mod replay;
 mod reuse;
 mod source;
+mod standing;
 mod unsettled;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use crate::concurrency::thread::{Handover, Thread};
-use crate::event::{Event, RecordedCall, Remembered, RememberedCall, ReplayTerms};
+use crate::event::{
+    AddedEvent, Event, ForkedCall, RecordedCall, Remembered, RememberedCall, ReplayTerms,
+};
 use crate::ids::{RunId, Seq, StepIndex};
 use crate::json::Json;
 use crate::plan::Step;
@@ -44,7 +46,6 @@ use crate::run::graph::Part;
 use crate::run::machine::context::Context;
 use crate::run::state::workflows::Changes;
 use crate::time::Timestamp;
-pub use completed::{CompletedCall, Trail};
 pub use from::Forgotten;
 use items::ItemPool;
 use left::{Left, note_left};
@@ -53,6 +54,7 @@ use records::{Inherited, note_records};
 pub use replay::ChildRecord;
 use reuse::Offer;
 pub use reuse::Reuse;
+pub use standing::{StandingCall, Trail};
 pub use unsettled::Unsettled;
 
 /// What a new fork copies from its source. The values are inline, never references to payloads.
@@ -67,6 +69,8 @@ pub struct Inheritance {
     unknown_outcomes: Vec<String>,
     /// The source's calls with `reconcile` that are still running, or whose outcome nobody knows.
     unsettled: Unsettled,
+    /// The at-most-once calls that the fork may make again, and that nobody has named.
+    repeats: Vec<ForkedCall>,
     /// The copied steps by their addresses in the sources. Only a [`Preview`] uses them.
     offers: Vec<Offer>,
     /// The source's calls of inner workflows whose results are not reused as a whole.
@@ -153,6 +157,10 @@ impl Inheritance {
                 done.note(cx);
             }
         }
+        if !self.repeats.is_empty() {
+            let calls = self.repeats;
+            cx.note(AddedEvent::RepeatsForeseen { calls });
+        }
     }
 }
 
@@ -183,6 +191,8 @@ pub(super) struct Memory {
     kept: BTreeMap<StepIndex, Seq>,
     /// The steps that the fork has run itself instead of keeping them, and the steps that enclose those.
     fresh: BTreeSet<StepIndex>,
+    /// The at-most-once calls of the source that the fork warns of when it starts.
+    repeats: Vec<ForkedCall>,
     /// Whether the run exists only for a [`Preview`].
     is_preview: bool,
 }
@@ -287,6 +297,7 @@ impl Run {
             left: BTreeMap::new(),
             kept: BTreeMap::new(),
             fresh: BTreeSet::new(),
+            repeats: Vec::new(),
             is_preview: false,
         }));
     }

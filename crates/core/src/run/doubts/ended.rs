@@ -88,10 +88,15 @@ impl Run {
     pub(in crate::run) fn calls_settled_as_done(&self) -> impl Iterator<Item = StepIndex> {
         let settled = BTreeSet::from_iter(self.late_settlements().keys().map(|(step, _)| *step));
         settled.into_iter().filter(|step| {
-            self.has_no_result(*step)
-                && self.effect_state(*step) == EffectState::Done
-                && self.facts.graph.undone_by(*step).is_none()
+            self.is_settled_as_done(*step) && self.facts.graph.undone_by(*step).is_none()
         })
+    }
+
+    /// Whether a call or an undo has no result although it was settled as done, and stands.
+    pub(in crate::run) fn is_settled_as_done(&self, step: StepIndex) -> bool {
+        self.settled_output(step).is_some()
+            && self.has_no_result(step)
+            && self.effect_state(step) == EffectState::Done
     }
 
     /// The calls that a retry completes instead of making them again, each with the output that it was settled with.

@@ -5,7 +5,7 @@
 
 use super::state::{Doubted, EffectState};
 
-/// What keeps a call from having its effect twice, from the weakest to the strongest.
+/// What keeps a call from having its effect twice. From `AtMostOnce` on, Crane does not repeat it by itself.
 #[doc(hidden)]
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum Safeguard {
@@ -15,6 +15,8 @@ pub enum Safeguard {
     Reference,
     /// It is at most once.
     AtMostOnce,
+    /// It was declared safe to repeat, but has failed with `outcome_unknown`, and so counts as at most once.
+    OwnError,
     /// It is at most once, and stays open while it is in doubt.
     Reconcile,
 }
@@ -60,15 +62,26 @@ pub enum Occasion {
     EqualStepAround,
     /// A later turn of a thread makes a call with the same target and arguments.
     LaterTurn,
-    /// A retry of the run would make the call again.
+    /// A retry of the run lets the call's step start over.
     Retry {
         /// Whether the user wants to be asked about calls that have raised an error, too.
         is_guarded: bool,
     },
-    /// A fork would make the call again.
-    Fork {
-        /// Whether the user wants to be asked about calls that have raised an error, too.
+    /// A retry of the parent lets the call's run begin again, perhaps with another input.
+    Restart {
+        /// As for a retry.
         is_guarded: bool,
+    },
+    /// A retry or a restart cannot keep the result of a call that is done: its input has changed, or it has none.
+    ResultLost,
+    /// A fork does not reuse the call's result, and may make the call again.
+    Fork {
+        /// Whether the user wants to be asked.
+        is_guarded: bool,
+        /// Whether the call is in a child run of the source.
+        is_in_child: bool,
+        /// Whether an attempt of the call is under way.
+        has_attempt: bool,
     },
     /// A retry of the run would go on as though a failed undo had taken nothing back. The earlier call is that undo.
     RetryAfterUndo {
@@ -94,7 +107,7 @@ pub enum Ruling {
     Warn,
     /// It is not made, and gets the outcome of the earlier call.
     Join,
-    /// It waits until the earlier call is settled, and is then ruled on again.
+    /// It waits until the earlier call is settled, and is then ruled on again. A command is refused until then.
     Wait,
     /// It begins only on a person's order.
     Ask,
@@ -136,8 +149,28 @@ pub fn may_begin(occasion: Occasion, earlier: Earlier) -> Ruling {
         Occasion::UndoAgain { is_guarded: true } => Ruling::Ask,
         Occasion::UndoAgain { is_guarded: false } => Ruling::Warn,
 
-        Occasion::Retry { is_guarded } | Occasion::Fork { is_guarded } => match state {
-            EffectState::InDoubt(Doubted::Raised) if !is_guarded => Ruling::Warn,
+        // A retry keeps the call's reference, which is what makes it safe to repeat. A restart may not.
+        Occasion::Retry { .. } if safeguard == Safeguard::OwnError => Ruling::Begin,
+        Occasion::Retry { is_guarded } | Occasion::Restart { is_guarded } => match state {
+            EffectState::Running => Ruling::Wait,
+            EffectState::Done => Ruling::Join,
+            _ if is_guarded => Ruling::Ask,
+            EffectState::InDoubt(Doubted::Raised) => Ruling::Warn,
+            _ if safeguard == Safeguard::OwnError => Ruling::Warn,
+            _ => Ruling::Ask,
+        },
+        Occasion::ResultLost => Ruling::Ask,
+
+        // Programs rely on the forks that the guard accepts, so some calls only get a warning even with it.
+        Occasion::Fork {
+            is_guarded,
+            is_in_child,
+            has_attempt,
+        } => match state {
+            _ if !is_guarded => Ruling::Warn,
+            EffectState::Running if reconciles && has_attempt => Ruling::Wait,
+            EffectState::Running | EffectState::InDoubt(Doubted::Raised) => Ruling::Warn,
+            EffectState::InDoubt(_) if is_in_child && !reconciles => Ruling::Warn,
             _ => Ruling::Ask,
         },
     }

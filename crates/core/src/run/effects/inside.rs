@@ -98,7 +98,7 @@ impl Run {
             _ if !self.effect_state(step).stands() || !self.mode().has_effects() => {
                 Standing::Nothing
             }
-            Safeguard::AtMostOnce => Standing::AtMostOnce,
+            Safeguard::AtMostOnce | Safeguard::OwnError => Standing::AtMostOnce,
             Safeguard::Reconcile => Standing::Reconcile,
         }
     }

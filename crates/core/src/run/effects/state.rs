@@ -132,8 +132,10 @@ impl Run {
         let forbids_repeat = error.is_some_and(|error| error.kind == ErrorKind::OutcomeUnknown);
         if self.reconcile(step).is_some() {
             Safeguard::Reconcile
-        } else if forbids_repeat || self.is_call_at_most_once(step) {
+        } else if self.is_call_at_most_once(step) {
             Safeguard::AtMostOnce
+        } else if forbids_repeat {
+            Safeguard::OwnError
         } else if self.has_read_reference(step) {
             Safeguard::Reference
         } else {

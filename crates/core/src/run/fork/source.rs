@@ -154,6 +154,7 @@ impl Run {
                 offers,
                 unknown_outcomes: self.unknown_outside(&recorded),
                 unsettled: self.unsettled_outside(|step| recorded.contains(&step)),
+                repeats: Vec::new(),
                 left: Vec::new(),
             })
             .ok_or(missing)

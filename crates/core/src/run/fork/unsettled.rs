@@ -7,7 +7,7 @@ use std::collections::BTreeSet;
 
 use super::Inheritance;
 use crate::ids::{RunId, StepIndex};
-use crate::run::{Repetition, Ruling, Run, StepStatus};
+use crate::run::{Earlier, Repetition, Ruling, Run, Safeguard};
 
 /// The unsettled calls of a run, except for those inside calls whose results the fork reuses.
 #[derive(Clone, Debug, Default)]
@@ -36,6 +36,7 @@ impl Run {
     /// functions. A workflow gets a failure that it has handled from its record, and does not make the call again.
     pub(super) fn unknown_outside(&self, recorded: &BTreeSet<StepIndex>) -> Vec<String> {
         (self.unknown_calls().chain(self.calls_in_doubt()))
+            .filter(|step| self.ruling_on_fork(*step, self.as_earlier(*step), false) == Ruling::Ask)
             .filter(|step| !self.outward_steps(*step).any(|it| recorded.contains(&it)))
             .map(|step| self.name_of(step))
             .collect()
@@ -49,10 +50,14 @@ impl Run {
         };
         let mut found = Unsettled::default();
         for step in self.facts.calls.doubts.calls() {
-            let is_unknown = self.effect_state(step).is_in_doubt()
-                && self.ruling_on_repeat(step, Repetition::Anew, false) == Ruling::Ask;
+            // A call that a rewind has put in doubt counts as one with `reconcile`. So it makes no difference whether this
+            // run is a child.
+            let (state, safeguard) = (self.effect_state(step), Safeguard::Reconcile);
+            let ruling = self.ruling_on_fork(step, Earlier { state, safeguard }, false);
+            // The calls that are done are found by `standing.rs`, which knows what the fork reuses.
+            let is_unknown = ruling == Ruling::Ask && state.is_in_doubt();
             // An attempt can have ended for the node, as by a timeout, while a worker still executes its body.
-            let is_running = self.status_of(step) == Some(StepStatus::Running)
+            let is_running = ruling == Ruling::Wait
                 || (is_unknown || self.was_settled_without_effect(step))
                     && self.is_body_running(step);
             if (is_unknown || is_running) && is_repeated(step) {

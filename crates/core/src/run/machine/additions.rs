@@ -46,6 +46,7 @@ impl Run {
                 self.is_undoing() && step.is_some_and(|it| self.facts.undos.bodies.has_entry(it))
             }
             AddedEvent::EarlierTurnsNamed { .. } => step.is_none() && self.was_admitted(),
+            AddedEvent::RepeatsForeseen { .. } => step.is_none() && self.forked_from().is_some(),
             AddedEvent::RunRewound(_)
             | AddedEvent::RewindCleared {}
             | AddedEvent::RequestHashed { .. }
@@ -72,6 +73,7 @@ impl Run {
             AddedEvent::RewindCleared {} => rewinds::fold_rewind_cleared(self, at),
             AddedEvent::GroundsNoted(grounds) => self.keep_grounds(step, grounds),
             AddedEvent::EarlierTurnsNamed { runs } => self.fold_earlier_turns_named(runs),
+            AddedEvent::RepeatsForeseen { calls } => self.fold_repeats_foreseen(calls),
             AddedEvent::TextStopped { text } => self.keep_stopped_text(step, text),
             AddedEvent::ResultAssumed { output, comment } => {
                 doubts::fold_result_assumed(self, step, output, comment, record);

@@ -267,6 +267,7 @@ impl Run {
                 .events
                 .extend(self.first_budget(plan, cx.limits));
             cx.note(Event::RunStarted);
+            cx.decision.events.extend(self.warn_of_forked_calls());
             self.notice_constant_key(plan);
         }
     }
@@ -320,6 +321,10 @@ impl Run {
         cx.decision
             .events
             .extend(self.warn_of_repeats(Repetition::Retry, &named.collect()));
+        // A fork that was cancelled before it started begins only now.
+        if self.started_at.is_none() {
+            cx.decision.events.extend(self.warn_of_forked_calls());
+        }
         if self.plan.is_none() {
             ask_for_plan(cx, self.prompt());
         }

@@ -114,6 +114,7 @@
 //!   `fold_look_up_ended`, `fold_look_up_requested`, `fold_look_up_started`, `fold_outcome_asked`, `fold_reconcile_set`,
 //!   `fold_assumption_refused`, `fold_result_assumed`, `fold_aftermath`, `fold_doubt_outlives_run`
 //! * effects: `fold_other_run_seen`
+//! * fork: `fold_repeats_foreseen`
 //! * rewinds: `fold_rewind_cleared`, `fold_run_rewound`
 //! * threads: `fold_earlier_turns_named`, `keep_grounds`, `keep_stopped_text`
 //! * undo: `fold_body_returned`, `fold_clean_up_set`, `fold_run_cleaning_up`, `fold_undo_owed_again`

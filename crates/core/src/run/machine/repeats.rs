@@ -1,4 +1,4 @@
-//! Finds the calls that a retry, a repeat of undos or a fork would make again, and asks [`may_begin`] about each.
+//! Finds the calls that a retry, a restart or a repeat of undos would make again, and asks [`may_begin`] about each.
 //!
 //! Suppose that `charge` is at most once, and fails with a transient error. The error does not prove that no money was
 //! moved, so the call is in doubt, and a retry of the run would charge again. If `charge` has completed and its refund
@@ -10,7 +10,7 @@
 
 use std::collections::BTreeSet;
 
-use crate::event::{Fact, RecordedCall};
+use crate::event::{Fact, ForkedCall, RecordedCall};
 use crate::ids::{RunId, StepIndex};
 use crate::plan::Step;
 use crate::run::{Occasion, Ruling, Run, StepStatus, may_begin};
@@ -38,25 +38,20 @@ impl Run {
     ) -> Ruling {
         let occasion = match (how, self.facts.graph.undone_by(step)) {
             (Repetition::Retry, None) => Occasion::Retry { is_guarded },
-            (Repetition::Anew, None) => Occasion::Fork { is_guarded },
+            // A retry completes a call with the output that it was settled with, but a restart would make it again.
+            (Repetition::Anew, None) if self.is_settled_as_done(step) => Occasion::ResultLost,
+            (Repetition::Anew, None) => Occasion::Restart { is_guarded },
             (Repetition::Retry, Some(_)) => Occasion::RetryAfterUndo { is_guarded },
             (Repetition::Undo, Some(_)) => Occasion::UndoAgain { is_guarded },
-            // A fork makes no undo of its source, and a repeat of undos makes nothing else.
+            // A restart makes no earlier undo again, and a repeat of undos makes nothing else.
             (Repetition::Anew, Some(_)) | (Repetition::Undo, None) => return Ruling::Begin,
         };
         may_begin(occasion, self.as_earlier(step))
     }
 
-    /// Whether an at-most-once call stops even a repetition that is not guarded, unless a person names it. A call that
-    /// is done keeps its result unless its input changes, so that one is checked when it starts.
+    /// Whether a call stops even a repetition that is not guarded, unless a person names it.
     pub(in crate::run) fn must_be_named(&self, step: StepIndex, how: Repetition) -> bool {
-        // A call that was settled as done has no result to keep. A retry completes it, but a restart would make it again.
-        let is_settled_as_done = how == Repetition::Anew
-            && self.settled_output(step).is_some()
-            && self.status_of(step) != Some(StepStatus::Completed);
-        self.is_call_at_most_once(step)
-            && (self.effect_state(step).is_in_doubt() || is_settled_as_done)
-            && self.ruling_on_repeat(step, how, false) == Ruling::Ask
+        self.ruling_on_repeat(step, how, false) == Ruling::Ask
     }
 
     /// The steps that have failed or were cancelled.
@@ -165,6 +160,22 @@ impl Run {
         };
         let warnings = unnamed.take(crate::limits::WARNINGS).filter_map(warn);
         warnings.collect()
+    }
+
+    /// The warnings of a fork that begins, about the calls of its source that it may make again.
+    pub(super) fn warn_of_forked_calls(&self) -> Vec<Fact> {
+        let warn = |call: &ForkedCall| {
+            let message = format!(
+                "the fork may make the at-most-once call {} of run {} again, although that may have had its effect; \
+                 check whether it has happened twice, and name the call in repeat if that is meant",
+                call.step, call.run_id
+            );
+            let outermost = call.via.as_str().split('.').next();
+            let step = outermost.and_then(|name| self.find(name));
+            let warning = Warning::new(WarningKind::RepeatedEffect, &message);
+            self.warnings_in_any_phase(step.unwrap_or(StepIndex(0)), &[warning], None)
+        };
+        self.foreseen_repeats().iter().filter_map(warn).collect()
     }
 
     /// The warning to record before `next`, the event that begins an undo, if an earlier try of that undo may have had

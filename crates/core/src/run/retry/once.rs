@@ -14,7 +14,7 @@
 
 use crate::codec::causes::repeat_not_allowed;
 use crate::ids::StepIndex;
-use crate::run::Run;
+use crate::run::{Earlier, EffectState, Occasion, Ruling, Run, Safeguard, may_begin};
 use crate::tool::{ErrorKind, ToolError};
 
 /// The maximum number of other calls that the error names.
@@ -25,7 +25,13 @@ impl Run {
     /// released.
     fn needs_release(&self, step: StepIndex) -> bool {
         let earlier = self.facts.undos.earlier.get(&step);
-        earlier.is_some_and(|earlier| self.was_called_once(step, earlier))
+        // The step has started over, so only its earlier state shows how the call was made.
+        let safeguard = match earlier.is_some_and(|earlier| self.was_called_once(step, earlier)) {
+            true => Safeguard::AtMostOnce,
+            false => Safeguard::None,
+        };
+        let state = EffectState::Done;
+        may_begin(Occasion::ResultLost, Earlier { state, safeguard }) == Ruling::Ask
             && !self.facts.undos.released.contains(&step)
             && self
                 .step(step)

@@ -160,15 +160,19 @@ impl Bank {
         };
         let mut occasions = vec![Occasion::Renamed];
         for is_guarded in [false, true] {
-            occasions.push(Occasion::Fork { is_guarded });
-            if world.has_ended && !world.calls.iter().any(|call| call.state == Done) {
-                occasions.push(Occasion::Retry { is_guarded });
+            occasions.extend([false, true].map(|is_in_child| fork(is_guarded, is_in_child)));
+            if world.has_ended {
+                occasions.extend([
+                    Occasion::Retry { is_guarded },
+                    Occasion::Restart { is_guarded },
+                ]);
             }
         }
         if world.has_ended {
             occasions.push(Occasion::EqualCallAround);
             // After a payment that is known, a later turn that pays again wants to.
             let is_known = world.calls.iter().any(|call| call.state == Done);
+            occasions.extend(is_known.then_some(Occasion::ResultLost));
             occasions.extend(
                 (self.safeguard == Safeguard::Reconcile && !is_known)
                     .then_some(Occasion::LaterTurn),
@@ -203,7 +207,18 @@ impl Bank {
         let is_out_of_sight = matches!(call.caller, Caller::Left | Caller::DroppedLongAgo);
         let is_unprotected =
             call.state == InDoubt(Doubted::Raised) || occasion == Occasion::EqualCallAround;
-        occasion == Occasion::SameTarget && is_out_of_sight
+        let passes_guard = match occasion {
+            Occasion::Fork {
+                is_guarded: false, ..
+            } => true,
+            Occasion::Fork { is_in_child, .. } => {
+                self.safeguard == Safeguard::AtMostOnce
+                    && (call.state == Running || is_in_child && call.state.is_in_doubt())
+            }
+            _ => false,
+        };
+        passes_guard
+            || occasion == Occasion::SameTarget && is_out_of_sight
             || self.safeguard == Safeguard::AtMostOnce && is_unprotected
     }
 
@@ -241,6 +256,15 @@ impl Bank {
         });
         world.has_ended = false;
         Some(world)
+    }
+}
+
+/// A running call of the model always has an attempt.
+fn fork(is_guarded: bool, is_in_child: bool) -> Occasion {
+    Occasion::Fork {
+        is_guarded,
+        is_in_child,
+        has_attempt: true,
     }
 }
 
@@ -390,7 +414,13 @@ fn the_bank_suffers_without_any_one_guard() {
         (Reconcile, Occasion::EqualCallAround, PAID_ONCE),
         (Reconcile, Occasion::LaterTurn, PAID_ONCE),
         (Reconcile, Occasion::Retry { is_guarded: false }, PAID_ONCE),
-        (Reconcile, Occasion::Fork { is_guarded: false }, PAID_ONCE),
+        (
+            Reconcile,
+            Occasion::Restart { is_guarded: false },
+            PAID_ONCE,
+        ),
+        (Reconcile, Occasion::ResultLost, PAID_ONCE),
+        (Reconcile, fork(true, false), PAID_ONCE),
         (Reconcile, Occasion::Undo, REFUNDS_ARE_OWED),
         (
             Reconcile,

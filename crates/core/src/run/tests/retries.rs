@@ -19,7 +19,7 @@ fn parts(bench: &Bench, id: &str) -> [u64; 5] {
     counts.map(|count| view["parts"][count].as_u64().unwrap())
 }
 
-fn retry() -> Input {
+pub(super) fn retry() -> Input {
     Input::Retry(Box::default())
 }
 

@@ -41,6 +41,7 @@ impl Inheritance {
             steps: Vec::new(),
             records: Vec::new(),
             unknown_outcomes: Vec::new(),
+            repeats: Vec::new(),
             replay: Some((terms, None)),
             rehearsed: None,
             thread: None,

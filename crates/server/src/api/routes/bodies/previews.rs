@@ -1,6 +1,6 @@
 //! The response bodies for the preview of a fork and of a bulk action.
 
-use crane_core::run::CompletedCall;
+use crane_core::run::StandingCall;
 use crane_router::PossibleEffect;
 use serde::Serialize;
 use utoipa::ToSchema;
@@ -18,7 +18,7 @@ pub(in crate::api) struct ForkPreview {
     /// The completed at-most-once calls that the fork may make again.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     #[schema(value_type = Vec<crane_api_types::CompletedCall>)]
-    pub(in crate::api) completed_calls: Vec<CompletedCall>,
+    pub(in crate::api) completed_calls: Vec<StandingCall>,
 }
 
 /// The runs that a bulk action would change.

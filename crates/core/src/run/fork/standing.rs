@@ -1,5 +1,6 @@
-//! Finds the completed at-most-once calls that a fork would make again, such as a payment behind the step that `from`
-//! names, or one whose input has changed.
+//! Finds the at-most-once calls that stand in a source and that its fork would make again, such as a payment that has
+//! raised an error, one behind the step that `from` names, or one whose input has changed. The fork's guard refuses some
+//! of them, and the fork warns of all that nobody has named.
 //!
 //! It takes two stages. A dry run of the fork shows which results it [reuses](super::reuse). Then the source is searched
 //! for the calls that lie outside of those. The core reads no other run, so that search returns a [`Trail`] wherever it
@@ -9,27 +10,30 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use serde::Serialize;
 
+use super::Inheritance;
 use super::key::place;
 use super::reuse::Reuse;
+use crate::event::ForkedCall;
 use crate::ids::{Address, RunId, StepIndex};
+use crate::limits::WARNINGS;
 use crate::plan::Step;
-use crate::run::{EffectState, Repetition, Ruling, Run};
+use crate::run::{Earlier, EffectState, Occasion, Ruling, Run, StepStatus, may_begin};
 
-/// A completed at-most-once call whose result a fork may not take.
+/// An at-most-once call that stands, and whose result a fork may not take.
 #[doc(hidden)]
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
-pub struct CompletedCall {
-    /// The run that has made the call.
-    pub run_id: RunId,
-    /// The address of the call in that run.
-    pub step: Address,
-    /// The step of the source that stands for the call, and that `repeat` names.
-    pub via: Address,
+pub struct StandingCall {
+    /// Where it is.
+    #[serde(flatten)]
+    pub at: ForkedCall,
     /// Whether `from` names the call itself.
     pub named: bool,
+    /// What has become of it.
+    #[serde(skip)]
+    pub state: EffectState,
 }
 
-/// A run to search for completed calls.
+/// A run to search for calls that stand.
 #[doc(hidden)]
 #[derive(Clone, Debug)]
 pub struct Trail {
@@ -38,6 +42,8 @@ pub struct Trail {
     /// The names in `from`, as that run knows them.
     from: Vec<String>,
     scope: Scope,
+    /// Whether the fork reuses every result of that run, so that only its calls without one count.
+    keeps_results: bool,
 }
 
 /// Which steps of a run are searched, and what stands for them in the source.
@@ -58,6 +64,7 @@ impl Trail {
             run: source,
             from: from.to_vec(),
             scope: Scope::Source,
+            keeps_results: false,
         }
     }
 
@@ -99,68 +106,111 @@ impl Trail {
     }
 }
 
-impl Run {
-    /// The completed at-most-once calls of a trail's run that are neither undone nor reused, and the further trails.
+impl Inheritance {
+    /// Makes the fork warn of these calls when it starts. A node of an earlier release cannot load such a fork.
     #[doc(hidden)]
-    pub fn completed_calls(
-        &self,
-        trail: &Trail,
-        reuse: &Reuse,
-    ) -> (Vec<CompletedCall>, Vec<Trail>) {
+    pub fn foresee_repeats(&mut self, calls: Vec<StandingCall>) {
+        self.repeats = calls.into_iter().take(WARNINGS).map(|it| it.at).collect();
+    }
+}
+
+impl Run {
+    /// The at-most-once calls of a trail's run that stand and are not reused, and the further trails.
+    #[doc(hidden)]
+    pub fn standing_calls(&self, trail: &Trail, reuse: &Reuse) -> (Vec<StandingCall>, Vec<Trail>) {
         let (mut calls, mut trails, mut kept) = (Vec::new(), Vec::new(), BTreeMap::new());
         let mut names = trail.names_in_children(self);
-        for step in self.steps_outside(reuse) {
+        let is_in_child = matches!(trail.scope, Scope::Child(_));
+        for (step, keeps_results) in self.steps_outside(trail, reuse) {
             let Some(((via, named), address)) = trail.locate(self, step).zip(self.address(step))
             else {
                 continue;
             };
             let kept_child = || Some(self.kept(step)?.child?.0);
-            if self.effect_state(step) == EffectState::Done
-                && self.is_call_at_most_once(step)
-                && self.ruling_on_repeat(step, Repetition::Anew, false) == Ruling::Ask
-            {
-                calls.push(CompletedCall {
+            let earlier = self.as_earlier(step);
+            if self.ruling_on_fork(step, earlier, is_in_child) != Ruling::Begin {
+                let at = ForkedCall {
                     run_id: self.id,
                     step: address,
                     via,
-                    named,
-                });
+                };
+                let state = earlier.state;
+                calls.push(StandingCall { at, named, state });
             } else if let Some(run) = self.child(step).or_else(kept_child) {
-                let (from, scope) = (names.remove(&step).unwrap_or_default(), Scope::Child(via));
-                trails.push(Trail { run, from, scope });
+                trails.push(Trail {
+                    run,
+                    from: names.remove(&step).unwrap_or_default(),
+                    scope: Scope::Child(via),
+                    keeps_results,
+                });
             } else if let Some(copy) = self.kept(step).filter(|_| self.wait(step).is_none()) {
                 // A kept step shows neither the calls inside it, nor whether its tool was at most once.
                 kept.insert(copy.source_step.to_string(), (via, named));
             }
         }
         if let Some(run) = self.forked_from().filter(|_| !kept.is_empty()) {
-            let (from, scope) = (Vec::new(), Scope::Kept(kept));
-            trails.push(Trail { run, from, scope });
+            trails.push(Trail {
+                scope: Scope::Kept(kept),
+                ..Trail::new(run, &[])
+            });
         }
         (calls, trails)
     }
 
-    /// The steps that can have a lasting effect, and that a fork does not reuse, nor any step around them.
-    fn steps_outside(&self, reuse: &Reuse) -> Vec<StepIndex> {
+    /// The ruling on a guarded fork that may make the call of a step again.
+    pub(super) fn ruling_on_fork(
+        &self,
+        step: StepIndex,
+        call: Earlier,
+        is_in_child: bool,
+    ) -> Ruling {
+        let occasion = Occasion::Fork {
+            is_guarded: true,
+            is_in_child,
+            has_attempt: self.status_of(step) == Some(StepStatus::Running),
+        };
+        may_begin(occasion, call)
+    }
+
+    /// The steps that can have a lasting effect, and that a fork does not reuse, nor any step around them. Each comes with
+    /// whether the results inside its child run are reused all the same.
+    fn steps_outside(&self, trail: &Trail, reuse: &Reuse) -> Vec<(StepIndex, bool)> {
         let (mut left_out, mut found) = (BTreeSet::new(), Vec::new());
         let steps = (0..self.steps.len()).map(StepIndex::from_position);
         // A step has a higher index than those around it.
         for step in steps.filter(|_| self.mode().has_effects()) {
             let name = self.name_of(step);
+            let has_result =
+                self.status_of(step) == Some(StepStatus::Completed) || self.is_inherited(step);
+            let is_offered = reuse.has(self.id, name.clone());
             if self.outward_steps(step).any(|it| left_out.contains(&it))
                 || self.facts.graph.undone_by(step).is_some()
                 || self.undone_with(step).is_some()
                 // An agent that began anew after undos leaves old steps behind, to which no address leads.
                 || self.find(&name) != Some(step)
-                || reuse.has(self.id, name)
+                // A child without a result is forked in turn, and makes its unfinished calls again.
+                || is_offered && (has_result || self.child(step).is_none())
+                || trail.keeps_results && has_result
             {
                 left_out.insert(step);
             } else if !self.executor(step).is_body_of_parent()
                 && !self.definition(step).is_some_and(Step::is_pure)
             {
-                found.push(step);
+                found.push((step, is_offered || trail.keeps_results));
             }
         }
         found
+    }
+
+    /// In a fork: the at-most-once calls of its source that it may make again, and that nobody has named.
+    pub(in crate::run) fn foreseen_repeats(&self) -> &[ForkedCall] {
+        self.facts.memory.as_ref().map_or(&[][..], |it| &it.repeats)
+    }
+
+    /// The fold of `repeats_foreseen`.
+    pub(in crate::run) fn fold_repeats_foreseen(&mut self, calls: Vec<ForkedCall>) {
+        if let Some(memory) = &mut self.facts.memory {
+            memory.repeats = calls;
+        }
     }
 }
