@@ -63,6 +63,10 @@ pub struct Rewound {
     /// Whether the run is a fork or comes from one, so that the lost time has used other references.
     #[serde(rename = "forked", default, skip_serializing_if = "Not::not")]
     pub is_forked: bool,
+    /// Whether the run is a child whose calls an undo of a run above it can take back.
+    #[doc(hidden)]
+    #[serde(rename = "undo_above", default, skip_serializing_if = "Not::not")]
+    pub has_undo_above: bool,
 }
 
 impl Rewinds {
@@ -117,6 +121,7 @@ impl Rewinds {
             since,
             is_cleared: gravest.cleared_at.is_some(),
             is_forked: false,
+            has_undo_above: false,
         })
     }
 
@@ -129,6 +134,7 @@ impl Rewinds {
             since: Timestamp(0),
             is_cleared: true,
             is_forked: false,
+            has_undo_above: false,
         })
     }
 }

@@ -8,8 +8,8 @@
 //! Which calls are treated so depends on the rewind's `Extent`. `Certain` means that events were lost, and `Possible`
 //! that they may have been. `Resent` means that the run is new, but a lost run may have had its idempotency key.
 
-use super::Extent;
 use super::reach::{catch_up, has_caught_up, rewind_at};
+use super::{Extent, Rewound};
 use crate::event::{AddedEvent, Event, Reconcile, Settled};
 use crate::ids::{Attempt, StepIndex};
 use crate::plan::Delivery;
@@ -135,12 +135,24 @@ pub(in crate::run) fn may_have_been_undone(run: &Run, step: StepIndex) -> bool {
     is_precaution(run, step) && has_undo(run, step)
 }
 
-/// Whether an undo can take a call back: its own, or that of a step in which it is made. An undo itself has none.
+impl Run {
+    /// The rewind that the child run of a step inherits. A child that is only sent again has to know whether an undo of
+    /// this run can take its calls back.
+    pub(in crate::run) fn rewind_for_child(&self, step: StepIndex) -> Option<Rewound> {
+        let mut rewound = self.rewind_for(step)?;
+        rewound.has_undo_above = rewound.extent == Extent::Resent && has_undo(self, step);
+        Some(rewound)
+    }
+}
+
+/// Whether an undo can take a call back: its own, or that of a step in which it is made, also in a run above. An undo
+/// itself has none.
 fn has_undo(run: &Run, call: StepIndex) -> bool {
     let is_undo = |step| run.facts.graph.undone_by(step).is_some();
     let mut around = (run.outward_steps(call)).flat_map(|step| run.callers(step).chain([step]));
     !run.outward_steps(call).any(is_undo)
-        && around.any(|step| run.definition(step).is_some_and(|it| it.undo.is_some()))
+        && (run.rewound().is_some_and(|it| it.has_undo_above)
+            || around.any(|step| run.definition(step).is_some_and(|it| it.undo.is_some())))
 }
 
 /// Whether there is a sign that a call in doubt was made under another reference in the lost time, so that a look-up

@@ -105,6 +105,7 @@ fn merge(old: Rewound, new: Rewound) -> Rewound {
         marked_at: old.marked_at.max(new.marked_at),
         since: old.since.min(new.since),
         is_forked: old.is_forked || new.is_forked,
+        has_undo_above: old.has_undo_above || new.has_undo_above,
         extent: gravest.extent,
         is_cleared: gravest.is_cleared,
     }

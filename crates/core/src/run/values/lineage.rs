@@ -44,6 +44,7 @@ fn graver(first: Option<Rewound>, second: Option<Rewound>) -> Option<Rewound> {
     let both = || first.into_iter().chain(second);
     Some(Rewound {
         is_forked: both().any(|it| it.is_forked),
+        has_undo_above: both().any(|it| it.has_undo_above),
         ..both().max_by_key(|it| it.extent)?
     })
 }
@@ -62,7 +63,7 @@ impl Run {
             .count();
         let seed = |call: String| format!("child/{call}/{}/{earlier}", self.round);
         Lineage {
-            rewound: self.rewind_for(step),
+            rewound: self.rewind_for_child(step),
             seed: self.reference(step).map(seed),
         }
     }
