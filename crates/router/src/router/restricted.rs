@@ -13,13 +13,14 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
-use crane_core::run::{Precondition, Uncertainty};
+use crane_core::run::{Precondition, Repetition, Uncertainty};
 use crane_core::{Hazard, Round, Run, RunCommand, RunId, StepIndex, limits};
 use futures_util::future::try_join_all;
 use serde_json::json;
 
 use super::Router;
 use crate::error::{ErrorKind, RouteError};
+use crate::local::repeats::{self, PossibleEffect};
 use crate::protocol::Request;
 
 impl Router {
@@ -39,7 +40,7 @@ impl Router {
         };
         let mut tries = 1;
         loop {
-            let precondition = Box::pin(self.precondition(id, hazard)).await?;
+            let precondition = Box::pin(self.precondition(id, &command, hazard)).await?;
             let request = Request::CommandIf(precondition, command.clone(), by.clone());
             match self.change(id, request).await {
                 // The run may have changed since it was read.
@@ -68,7 +69,12 @@ impl Router {
     /// Checks that a command is safe for the run, and returns the precondition to send with it. `hazard` is the
     /// command's risk: it may repeat a call, or start the look-up of a call in doubt early. A look-up that finds
     /// nothing repeats the call.
-    async fn precondition(&self, id: RunId, hazard: Hazard) -> Result<Precondition, RouteError> {
+    async fn precondition(
+        &self,
+        id: RunId,
+        command: &RunCommand,
+        hazard: Hazard,
+    ) -> Result<Precondition, RouteError> {
         let run = self.read_for_check(id).await?;
         if hazard == Hazard::HastensLookUp {
             let doubted = run.calls_in_doubt().next();
@@ -78,6 +84,9 @@ impl Router {
             };
         }
         let open_child = self.check_family(&run).await?;
+        if matches!(command, RunCommand::Retry(_) | RunCommand::GuardedRetry(_)) {
+            self.check_retry(&run).await?;
+        }
         // A parent passes the command on to its children, possibly much later. If a child were retried separately in
         // the meantime, the parent would repeat calls that no check has seen.
         if run.status().is_reopenable() {
@@ -93,6 +102,21 @@ impl Router {
             }
         }
         Ok(Precondition::certain(&run))
+    }
+
+    /// Refuses a retry that the guard would refuse. In a run without an uncertain call, that is one which goes past an
+    /// undo in doubt that is safe to repeat.
+    async fn check_retry(&self, run: &Run) -> Result<(), RouteError> {
+        let calls = Box::pin(repeats::find(&self.runtime, run, Repetition::Retry)).await?;
+        let Some(PossibleEffect { run_id, step, .. }) = calls.first() else {
+            return Ok(());
+        };
+        let message = format!(
+            "the undo {step} of run {run_id} is in doubt, and a caller that is bound to a tenant cannot retry as though \
+             it had taken nothing back; repeat the undos first, or ask an operator of this installation"
+        );
+        Err(RouteError::new(ErrorKind::Forbidden, message)
+            .with(json!({ "run_id": run_id, "step": step })))
     }
 
     async fn read_for_check(&self, id: RunId) -> Result<Box<Run>, RouteError> {
