@@ -5,8 +5,6 @@
 //! through before its connection breaks. With `reconcile`, such a call would be in doubt. Without it, the step simply
 //! fails, and the queries here still find it.
 
-use std::collections::BTreeSet;
-
 use crate::event::Guard;
 use crate::ids::StepIndex;
 use crate::plan::{Delivery, Step};
@@ -20,8 +18,8 @@ impl Run {
             && self.delivery(step) == Delivery::AtMostOnce
     }
 
-    /// Whether the step is a completed call that must not be repeated, and is not part of an undo.
-    pub(in crate::run) fn has_completed_once(&self, step: StepIndex) -> bool {
+    /// Whether the step must not be repeated, is done, and is not part of an undo.
+    pub(in crate::run) fn is_done_once(&self, step: StepIndex) -> bool {
         // For a call that runs in its function's process, or whose result a fork took over, go by the `Guard` that the
         // workflow recorded with it. Only that distinguishes a transaction from other local calls.
         let has_guard = self.is_kept(step) || self.executor(step).is_inline();
@@ -32,20 +30,25 @@ impl Run {
                 self.is_call_at_most_once(step)
             }
         };
-        self.status_of(step) == Some(StepStatus::Completed)
+        let is_done = match self.definition(step).is_some_and(Step::is_call) {
+            true => self.effect_state(step) == EffectState::Done,
+            // A workflow, a plan or an agent that a fork has kept stands for the calls inside it.
+            false => {
+                self.is_kept(step)
+                    && self.output(step).is_some()
+                    && self.undone_with(step).is_none()
+            }
+        };
+        is_done
             && is_once()
             && !self.definition(step).is_some_and(Step::is_pure)
             && (self.outward_steps(step)).all(|it| self.facts.graph.undone_by(it).is_none())
     }
 
-    /// Whether an at-most-once call has completed, and is not undone. Its child runs do not count.
+    /// Whether an at-most-once call is done, and is not undone. Its child runs do not count.
     pub fn has_lasting_effects(&self) -> bool {
-        let undone = BTreeSet::from_iter(self.taken_back());
         let mut steps = (0..self.steps.len()).map(StepIndex::from_position);
-        steps.any(|step| {
-            self.has_completed_once(step)
-                && !self.outward_steps(step).any(|it| undone.contains(&it))
-        })
+        steps.any(|step| self.is_done_once(step))
     }
 
     /// Whether the step is an at-most-once call that has raised something other than `Permanent` or `NoEffect`.

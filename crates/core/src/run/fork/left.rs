@@ -111,13 +111,13 @@ impl Run {
                 }
             }
         }
-        // Then see what happened inside each. One completed at-most-once call is enough to guard it. Failing that, its
+        // Then see what happened inside each. One at-most-once call that is done is enough to guard it. Failing that, its
         // child runs have to be examined. Forgotten steps do not count: they were undone, or are meant to run again.
         let steps = (0..self.steps.len()).map(StepIndex::from_position);
         for step in steps.filter(|step| !is_forgotten(*step)) {
             for around in self.outward_steps(step) {
                 match all.get_mut(&around) {
-                    Some(left) if self.has_completed_once(step) => {
+                    Some(left) if self.is_done_once(step) => {
                         left.call.guard = Guard::AtMostOnce;
                         left.children.clear();
                     }

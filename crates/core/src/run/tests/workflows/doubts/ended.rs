@@ -185,6 +185,7 @@ fn a_fork_is_still_guarded_against_a_call_that_was_done() {
             run.repeated_effects(crate::run::Repetition::Anew).len(),
             repeated
         );
+        assert_eq!(run.has_lasting_effects(), repeated > 0);
     }
 }
 
