@@ -6,14 +6,14 @@ import { get, path } from "../api.js";
 import { h } from "../dom.js";
 import { count, cut } from "../format.js";
 import { dialog } from "./forms.js";
-import { currentLateResults, lateResult } from "./late.js";
+import { currentResults, lateResult } from "./late.js";
 import { namedArguments } from "./named.js";
 import { facts, note } from "./widgets.js";
 
 /**
  * @typedef {{run_id: string, step: string, via?: string}} Place `via` is the step that a retry names for it.
  * @typedef {{arguments: unknown, reference?: string, error?: string, rewound?: boolean, problem?: string}} Attempt
- * @typedef {Attempt & {target: string, late_result?: import("./late.js").LateResult}} Call
+ * @typedef {Attempt & {target: string, late_result?: import("./late.js").LateResult, found_result?: {output: unknown}}} Call
  */
 
 const MOST_RUNS = 100;
@@ -69,7 +69,7 @@ export const repeating = (effects) =>
 /** @type {(place: Place) => Promise<Place & Call>} */
 export async function readCall({ run_id: run, step }) {
   const url = path`/runs/${run}`;
-  const [detail, late] = await Promise.all([get(url + path`/steps/${step}`), currentLateResults(url)]);
+  const [detail, { late, found }] = await Promise.all([get(url + path`/steps/${step}`), currentResults(url)]);
   return {
     run_id: run,
     step,
@@ -80,6 +80,7 @@ export async function readCall({ run_id: run, step }) {
     rewound: detail.in_doubt?.rewound,
     problem: detail.in_doubt?.problem,
     late_result: late.find((one) => one.step === step),
+    found_result: found.find((one) => one.step === step),
   };
 }
 
@@ -100,7 +101,14 @@ export const evidence = ({ arguments: input, reference, error, rewound, problem,
 /** @param {Place & Call} call */
 export function drawCall(call) {
   const link = h("a.note", { href: runLink(call.run_id, call.step) }, call.step);
-  return h(".effect.stack.tight", {}, h(".row", {}, h("h3", {}, call.target), link), evidence(call));
+  const found = call.found_result && h("code", {}, cut(JSON.stringify(call.found_result.output), 600));
+  return h(
+    ".effect.stack.tight",
+    {},
+    h(".row", {}, h("h3", {}, call.target), link),
+    evidence(call),
+    found && h("p", {}, "Its look-up has found ", found, ", which may be the effect of another run."),
+  );
 }
 
 /**

@@ -13,15 +13,18 @@ import { cut, inWords, number } from "../format.js";
  * @property {string} [error]
  */
 
+/** @typedef {{late: LateResult[], found: {step: string, output: unknown}[]}} Results */
+
 /** The requests under way, which all calls of a dialog share. */
 const reading = new Map();
 
 /**
- * The late results of a run's last attempts. They are read anew, since no event announces them.
+ * The late results of a run's last attempts, and what look-ups have found after those. They are read anew, since no
+ * event announces them.
  * @param {string} url
- * @returns {Promise<LateResult[]>}
+ * @returns {Promise<Results>}
  */
-export function currentLateResults(url) {
+export function currentResults(url) {
   if (!reading.has(url))
     reading.set(
       url,
@@ -32,10 +35,10 @@ export function currentLateResults(url) {
 
 /** @param {string} url */
 async function read(url) {
-  /** @type {{late_results?: LateResult[], execution_log: {id: string, attempts: number}[]}} */
-  const { late_results: all = [], execution_log: steps } = await get(`${url}?view=steps`);
+  /** @type {{late_results?: LateResult[], found_results?: any[], execution_log: {id: string, attempts: number}[]}} */
+  const { late_results: all = [], found_results: found = [], execution_log: steps } = await get(`${url}?view=steps`);
   const attempts = new Map(steps.map((step) => [step.id, step.attempts]));
-  return all.filter((late) => attempts.get(late.step) === late.attempt);
+  return { late: all.filter((late) => attempts.get(late.step) === late.attempt), found };
 }
 
 /** @param {LateResult} late */

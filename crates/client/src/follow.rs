@@ -5,7 +5,7 @@ use crane_core::event::CallKind;
 use crane_core::payload::{Payload, is_left_out};
 use crane_core::run::read::{Unreadable, record_of};
 use crane_core::run::view::ValueBudget;
-use crane_core::run::{DoubtRecord, LateResult, LateSettlement, OutcomeCheck};
+use crane_core::run::{DoubtRecord, FoundResult, LateResult, LateSettlement, OutcomeCheck};
 use crane_core::{Event, Json, Record, Run, RunId, StepIndex};
 
 use super::events::Events;
@@ -21,6 +21,8 @@ struct Additions {
     late_results: Vec<LateResult>,
     #[serde(default)]
     late_settlements: Vec<LateSettlement>,
+    #[serde(default)]
+    found_results: Vec<FoundResult>,
     /// All warnings, including those that came after the run's end.
     #[serde(default)]
     warnings: Vec<crane_core::warning::Warning>,
@@ -85,7 +87,8 @@ impl Client {
             if shown.seq == run.seq {
                 run.outcome_checks = shown.outcome_checks;
             }
-            run.learn(shown.late_settlements.into_iter().map(DoubtRecord::Settled));
+            let settled = shown.late_settlements.into_iter().map(DoubtRecord::Settled);
+            run.learn(settled.chain(shown.found_results.into_iter().map(DoubtRecord::from)));
             run.show_late_results(shown.late_results);
             run.show_late_warnings(shown.warnings);
         }

@@ -64,7 +64,7 @@ pub use agent::state::ModelUse;
 pub use calls::recover::resume;
 pub use doubts::{Doubt, LateResult, OutcomeCheck, RunningBodies};
 #[doc(hidden)]
-pub use doubts::{DoubtRecord, LateFinding, LateLookUp, LateSettlement, LookUpReport};
+pub use doubts::{DoubtRecord, FoundResult, LateFinding, LateLookUp, LateSettlement, LookUpReport};
 pub(crate) use doubts::{Execution, LookUpNumber};
 #[doc(hidden)]
 pub use doubts::{Precondition, Uncertainty, look_up_pause};

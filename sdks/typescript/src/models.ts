@@ -369,6 +369,21 @@ export interface components {
             /** @description The calls besides `unknown_outcomes` that may have had an effect, and that the fork may make again. */
             possible_effects?: components["schemas"]["PossibleEffect"][];
         };
+        /**
+         * @description What a look-up has found for a call that has ended in doubt. Another run may have made that effect, so it settles
+         *     nothing.
+         */
+        FoundResult: {
+            /**
+             * Format: int32
+             * @description The attempt.
+             */
+            attempt: number;
+            /** @description The result. */
+            output: unknown;
+            /** @description The address of the step. */
+            step: string;
+        };
         /** @description What has come of a webhook that was accepted. */
         HookResponse: {
             /** @description The challenge with which Slack checks the address. */
@@ -1010,6 +1025,8 @@ export interface components {
             waiting_for?: components["schemas"]["Waiting"] | null;
             /** @description Where a replay may differ from the first attempt: at most 32 warnings, oldest first, if there are any. */
             warnings?: components["schemas"]["RunWarning"][];
+            /** @description What look-ups have found for calls that have ended in doubt and are not settled, if anything. */
+            found_results?: components["schemas"]["FoundResult"][];
             /** @description What at-most-once calls have reported after the end of their attempts, if anything. */
             late_results?: components["schemas"]["LateResult"][];
             /** @description The calls with `reconcile` whose outcome is being looked up, or is asked of a person. */

@@ -14,7 +14,7 @@ use serde_json::Value;
 
 use super::fork_key::default_key;
 use super::reference::Reference;
-use super::repeats::{Guard, read, read_preview};
+use super::repeats::{Guard, confirm_named, read, read_preview};
 use crate::cli::failure::Failure;
 use crate::cli::format::Shape;
 use crate::cli::launch::{Launch, Started};
@@ -193,6 +193,7 @@ impl Forking {
                 key.get_or_insert_with(|| default_key(&run, repeat));
                 let is_unchecked = run.status().is_ended() && run.unchecked_calls().next().is_some();
                 unchecked.set(is_unchecked.then_some(source));
+                Box::pin(confirm_named(&run, repeat)).await?;
             }
             Box::pin(self.confirm(client, source)).await?;
             let (fork, exists) = Box::pin(self.fork(client, source, key.as_deref())).await?;
@@ -252,7 +253,10 @@ impl Forking {
                     .map_err(refused)
             }
             Err(error) if error.detail::<Vec<String>>("unknown_outcomes").is_some() => {
-                watch::print_late_results(&Box::pin(client.folded(source)).await?);
+                // With `--repeat`, they were shown before the request.
+                if repeat.is_empty() {
+                    watch::print_late_results(&Box::pin(client.folded(source)).await?);
+                }
                 Err(refused(error))
             }
             forked => forked.map_err(refused),

@@ -4,6 +4,7 @@
 //! A request can carry a *guard*, an option that makes the node refuse it and list such calls.
 
 use crane_client::{Client, Error, PossibleEffect};
+use crane_core::Run;
 use crane_core::run::view::input_for_logs;
 use serde::de::DeserializeOwned;
 use serde_json::Value;
@@ -11,6 +12,7 @@ use serde_json::Value;
 use crate::cli::failure::Failure;
 use crate::cli::request::refuses_whole_body;
 use crate::cli::screen::terminal::Terminal;
+use crate::cli::watch;
 use crate::output::{self, one_line};
 
 /// The most calls that a warning lists.
@@ -70,6 +72,30 @@ impl Guard {
             .then_some(())
             .ok_or_else(|| Failure::failed(format!("nothing was repeated; {advice}")))
     }
+}
+
+/// Shows what has become known about the run's calls since their end, if `repeat` names any step. The user may have
+/// decided on the repeat before a look-up found that call's result, so a terminal is then asked once more.
+pub(super) async fn confirm_named(run: &Run, repeat: &[String]) -> Result<(), Failure> {
+    if repeat.is_empty() {
+        return Ok(());
+    }
+    watch::print_late_results(run);
+    let found = run.found_results();
+    let steps = found.iter().map(|found| found.step.as_str());
+    let named = Vec::from_iter(steps.filter(|step| repeat.iter().any(|name| name == step)));
+    if named.is_empty() {
+        return Ok(());
+    }
+    let warning = format!(
+        "warning: a look-up has found a result for {}, so --repeat may have that effect twice",
+        named.join(", ")
+    );
+    let advice = format!(
+        "to go on with that result: crane runs retry {} --assume STEP=OUTPUT",
+        run.id
+    );
+    Guard::new(false, true).allow(&warning, &advice).await
 }
 
 /// Parses a preview, and builds the warning about the calls in it that may have had an effect, if there are any.

@@ -10,7 +10,7 @@ use crane_core::{Json, Run, RunStatus};
 use serde_json::Value;
 
 use super::reference::Reference;
-use super::repeats::Guard;
+use super::repeats::{Guard, confirm_named};
 use super::waiting;
 use crate::cli::failure::Failure;
 use crate::cli::format::Shape;
@@ -86,8 +86,9 @@ impl Retry {
                     before.id
                 )));
             }
+            Box::pin(confirm_named(&before, &self.repeat)).await?;
             let retried = Box::pin(self.send(client, &before, &options)).await?;
-            retried.map_err(|error| refused(error, &before, &target))?;
+            retried.map_err(|error| refused(error, &before, &self.repeat, &target))?;
             Ok(Started {
                 run: client.run(before.id).await?,
                 from: Beginning::Retried(before),
@@ -147,12 +148,15 @@ fn require_retryable(run: &Run, target: &Target) -> Result<(), Failure> {
 }
 
 /// The failure of a retry that the node has refused, in the words of the command line.
-fn refused(error: Error, run: &Run, target: &Target) -> Failure {
+fn refused(error: Error, run: &Run, repeat: &[String], target: &Target) -> Failure {
     let must_name_steps = error.is(ErrorType::Conflict) && error.detail::<Value>("steps").is_some();
     let advice = watch::unknown_outcomes(run, &target.option_with_workers());
     match (advice.filter(|_| must_name_steps), error.into()) {
         (Some(advice), _) => {
-            watch::print_late_results(run);
+            // With `--repeat`, they were shown before the request.
+            if repeat.is_empty() {
+                watch::print_late_results(run);
+            }
             Failure::Failed(advice)
         }
         (None, Failure::Failed(message)) => Failure::Failed(watch::with_flags(&message)),

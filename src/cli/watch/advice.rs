@@ -173,6 +173,13 @@ pub(in crate::cli) fn print_late_results(run: &Run) {
             "late result: attempt {attempt} of step {step} has {end}"
         ));
     }
+    for found in run.found_results() {
+        output::note(&format!(
+            "late result: the look-up of step {} has found {}, which may be the effect of another run",
+            found.step,
+            output::one_line(found.output.as_str(), INPUT_CHARS)
+        ));
+    }
 }
 
 /// The late output of a step's last attempt, if it has one. The inner value is `None` if that is too long, or cannot be

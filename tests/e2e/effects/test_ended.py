@@ -161,6 +161,22 @@ def test_look_ups_go_on_after_the_end_and_only_no_effect_settles(node):
     assert undos(bank, unpaid) == {"pay:undo": "skipped", "booked:undo": "completed"}
 
 
+def test_a_repeat_shows_what_a_look_up_has_found_and_asks_on_a_terminal(node):
+    bank = Bank(node, reconcile="look_up")
+    run, _ = cancelled(bank)
+    look_ups_find(bank, {"found": "receipt-7"}, lambda: "found" in bank.waits(ALL)[0]["outcome"])
+    found = 'has found "receipt-7"'
+    assert found in node.crane("runs", "retry", run, code=1).stderr
+    assert found in node.crane("runs", "fork", run, "--preview").stderr
+    for verb in ["retry", "fork"]:
+        shown = on_terminal(node, "n", "runs", verb, run, "--repeat", "pay", "--detach")
+        assert found in shown and "nothing was repeated" in shown
+    assert (bank.runs(""), bank.poll(bank.name)) == ([run], [])
+    assert found in node.crane("runs", "retry", run, "--repeat", "pay", "--detach").stderr
+    bank.end(output="receipt-8")
+    assert "found_results" not in node.until(run, "completed")
+
+
 @pytest.mark.parametrize("in_child", [False, True])
 def test_undo_withholds_the_refund_of_a_call_that_its_look_up_does_not_find(node, in_child):
     bank, nothing = Bank(node, reconcile="look_up"), {"nothing": "not on the statement"}

@@ -1,7 +1,7 @@
-"""Forks that would make a completed at-most-once call again."""
+"""Forks that would make an at-most-once call again."""
 
 import pytest
-from payments import Bank
+from payments import BROKEN, Bank, warnings
 
 GUARD = {"refuse_unknown_outcomes": True}
 CHECK = {"id": "check", "tool": "echo", "input": {"cents": "${input.cents}"}}
@@ -33,11 +33,15 @@ def test_a_payment_is_repeated_only_if_it_is_named(node, prefix, via):
         [call] = node.api("POST", f"{fork}?preview", edits)["completed_calls"]
         assert (call["step"], call["via"], call["named"]) == ("pay", via, False)
     for edits in [{}, {"from": f"{prefix}mail"}, {"input": {"to": "ben"}}]:
-        node.until(node.api("POST", fork, GUARD | edits)["run_id"], "completed")
+        assert "warnings" not in node.until(node.api("POST", fork, GUARD | edits)["run_id"], "completed")
     for edits in [{"from": f"{prefix}check", "repeat": [via]}, {"from": f"{prefix}pay"}]:
         repeating = node.api("POST", fork, GUARD | edits)["run_id"]
         bank.end(output="paid again")
-        node.until(repeating, "completed")
+        assert "warnings" not in node.until(repeating, "completed")
+    unguarded = node.api("POST", fork, {"from": f"{prefix}check"})["run_id"]
+    bank.end(output="paid once more")
+    node.until(unguarded, "completed")
+    assert warnings(node, unguarded) == [("repeated_effect", via)]
 
 
 @pytest.mark.parametrize(("prefix", "via"), [("", "pay"), ("inner.", "inner")], ids=["here", "in a child"])
@@ -75,3 +79,27 @@ def test_the_command_names_the_payment_and_the_option(node):
     assert bank.runs("") == [run]
     node.crane(*fork, "--detach", "--repeat", "pay")
     bank.take()
+
+
+@pytest.mark.parametrize(
+    ("end", "via", "guard"),
+    [
+        pytest.param({"error": BROKEN}, "pay", GUARD, id="raised"),
+        pytest.param({"error": BROKEN}, "inner", GUARD, id="raised in a child"),
+        pytest.param({}, "pay", {}, id="unanswered, without the guard"),
+        pytest.param({}, "inner", GUARD, id="unanswered in a child"),
+        pytest.param(None, "pay", GUARD, id="running"),
+    ],
+)
+def test_a_fork_warns_of_a_call_that_its_guard_lets_pass_unless_it_is_named(node, end, via, guard):
+    bank = Bank(node)
+    run = bank.start() if via == "pay" else bank.start_in_child()
+    if end is None:
+        bank.take()
+    else:
+        bank.failed(run, **end)
+    for edits, expected in [(guard, [("repeated_effect", via)]), ({"repeat": [via]}, [])]:
+        fork = node.api("POST", f"/runs/{run}/fork", edits)["run_id"]
+        bank.end(output="paid again")
+        node.until(fork, "completed")
+        assert warnings(node, fork) == expected

@@ -1,8 +1,9 @@
 """At-most-once calls without `reconcile` that may have had an effect: guards, questions and warnings."""
 
 import pytest
-from kit import eventually, python_worker
-from payments import BROKEN, Bank, nodes_on, on_terminal, seq, warnings
+from kit import Node, eventually, python_worker, token_hash
+from payments import BOOKED, BROKEN, FAILING, Bank, nodes_on, on_terminal, seq, warnings
+from people import token
 
 GUARD = {"refuse_unknown_outcomes": True}
 DECLINED = {"kind": "permanent", "message": "declined"}
@@ -18,6 +19,23 @@ def transfer(cents: int) -> str:
 @crane.workflow
 def payout() -> str:
     return transfer(40_000)
+
+@crane.step(idempotent=False)
+def charge(cents: int) -> str:
+    raise ConnectionError("reset")
+
+@crane.workflow
+def checkout() -> str:
+    return charge(5)
+
+@crane.workflow
+def shop(handles: bool) -> str:
+    try:
+        return checkout.options(child=True)()
+    except Exception:
+        if handles:
+            return "declined"
+        raise
 
 @crane.workflow
 async def impatient(ctx: crane.Flow, tool: str, gives_up: bool) -> None:
@@ -40,7 +58,7 @@ def bank(node):
 @pytest.fixture(scope="module")
 def worker(node, tmp_path_factory):
     with python_worker(tmp_path_factory.mktemp("worker"), WORKFLOWS, node.url, node.variables) as running:
-        eventually(lambda: all(node.ask("GET", f"/tools/{name}").status == 200 for name in ["payout", "impatient"]))
+        eventually(lambda: all(node.ask("GET", f"/tools/{name}").status == 200 for name in ["payout", "impatient", "shop"]))
         yield running
 
 
@@ -92,6 +110,15 @@ def test_a_repeatable_call_passes(node):
 def test_the_guard_of_a_fork_keeps_its_meaning(node, bank):
     run = bank.failed(bank.start(), error=BROKEN)
     assert node.ask("POST", f"/runs/{run}/fork", GUARD).status == 201
+
+
+@pytest.mark.parametrize("handles", [False, True])
+def test_a_fork_warns_of_a_call_in_a_child_workflow_unless_it_keeps_that_childs_failure(node, worker, handles):
+    run = node.api("POST", "/runs", {"workflow": "shop", "input": {"handles": handles}})["run_id"]
+    status = "completed" if handles else "failed"
+    node.until(run, status)
+    fork = node.until(node.api("POST", f"/runs/{run}/fork", GUARD)["run_id"], status)["run_id"]
+    assert warnings(node, fork) == ([] if handles else [("repeated_effect", "shop")])
 
 
 def check_child(node, bank):
@@ -185,3 +212,21 @@ def test_a_tool_that_completes_after_it_was_given_up_warns(node, bank, gives_up)
     node.api("POST", second)
     node.until(run, "completed")
     assert warnings(node, run) == [("abandoned_effect", task["step"])] * gives_up
+
+
+def test_a_bound_caller_repeats_an_undo_in_doubt_before_it_may_retry():
+    settings = f"""
+        tenants.label = "customer"
+        api.tokens.olga = {{ hash = "{token_hash(token("olga"))}", role = "admin" }}
+        api.tokens.acme = {{ hash = "{token_hash(token("acme"))}", role = "operate", tenant = "acme" }}
+    """
+    with Node(settings=settings, token=token("olga")) as node:
+        bank, acme = Bank(node, idempotent=True), {"authorization": f"Bearer {token('acme')}"}
+        booked = {**BOOKED, "undo": {"tool": bank.name, "input": {}, "retry": {"max_attempts": 1}}}
+        request = {"plan": {"steps": [booked, FAILING]}, "labels": {"customer": "acme"}}
+        run = bank.failed(node.api("POST", "/runs", request)["run_id"], error=BROKEN)
+        refused = node.ask("POST", f"/runs/{run}/retry", None, acme)
+        assert (refused.status, refused.json.get("details", {}).get("step")) == (403, "booked:undo")
+        node.api("POST", f"/runs/{run}/undo", None, acme)
+        bank.failed(run, output="refunded")
+        node.api("POST", f"/runs/{run}/retry", None, acme)

@@ -109,6 +109,20 @@ pub struct LateSettlement {
     pub comment: Option<String>,
 }
 
+/// What a look-up has found for a call that has ended in doubt. Another run may have made that effect, so it settles
+/// nothing.
+#[doc(hidden)]
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize, ToSchema)]
+#[non_exhaustive]
+pub struct FoundResult {
+    /// The address of the step.
+    pub step: String,
+    /// The attempt.
+    pub attempt: u32,
+    /// The result.
+    pub output: Value,
+}
+
 /// An at-most-once call that may have had an effect, and would be made again.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, ToSchema)]
 #[non_exhaustive]

@@ -80,7 +80,7 @@ pub use bodies::RunningBodies;
 pub use late::LateResult;
 pub use late_look_up::{LateLookUp, LookUpReport};
 pub use pauses::look_up_pause;
-pub use records::{DoubtRecord, LateFinding, LateSettlement};
+pub use records::{DoubtRecord, FoundResult, LateFinding, LateSettlement};
 pub use state::Doubt;
 pub use uncertain::{Precondition, Uncertainty};
 pub use unknown::OutcomeCheck;

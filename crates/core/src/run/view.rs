@@ -41,7 +41,9 @@ use crate::json::Json;
 use crate::plan::{Body, Plan, Step, StepKind};
 use crate::run::graph::Graph;
 use crate::run::values::hide;
-use crate::run::{LateResult, LateSettlement, OutcomeCheck, Run, RunStatus, UndoCounts};
+use crate::run::{
+    FoundResult, LateResult, LateSettlement, OutcomeCheck, Run, RunStatus, UndoCounts,
+};
 use crate::time::{Timestamp, as_milliseconds};
 pub use detail::{EventWindow, step_detail_view};
 pub use digest::Digest;
@@ -115,6 +117,8 @@ struct OutcomesView<'a> {
     #[serde(skip_serializing_if = "<[_]>::is_empty")]
     late_results: &'a [LateResult],
     #[serde(skip_serializing_if = "Vec::is_empty")]
+    found_results: Vec<FoundResult>,
+    #[serde(skip_serializing_if = "Vec::is_empty")]
     late_settlements: Vec<&'a LateSettlement>,
     #[serde(skip_serializing_if = "Option::is_none")]
     outcomes_checked: Option<&'a OutcomeCheck>,
@@ -177,6 +181,7 @@ pub fn run_view_as<'a>(run: &'a Run, status: RunStatus, node: &'a str) -> RunVie
             possible_effects: addresses(run, run.possible_effects()),
             undos_in_doubt: addresses(run, run.undos_left_in_doubt()),
             late_results: run.late_results(),
+            found_results: run.found_results(),
             late_settlements: run.late_settlements().into_values().collect(),
             outcomes_checked: run.outcomes_checked(),
             outcome_checks: &run.outcome_checks,

@@ -199,6 +199,21 @@ class FollowLink(BaseModel):
     url: Annotated[str, Field(description="The address of an event stream, for an `EventSource` of any origin.")]
 
 
+class FoundResult(BaseModel):
+    """
+    What a look-up has found for a call that has ended in doubt. Another run may have made that effect, so it settles
+    nothing.
+    """
+
+    model_config = ConfigDict(
+        extra="allow",
+        protected_namespaces=(),
+    )
+    attempt: Annotated[int, Field(description="The attempt.", ge=0)]
+    output: Annotated[Any, Field(description="The result.")]
+    step: Annotated[str, Field(description="The address of the step.")]
+
+
 class HookResponse(BaseModel):
     """
     What has come of a webhook that was accepted.
@@ -1316,6 +1331,12 @@ class Run(BaseModel):
         list[RunWarning] | None,
         Field(
             description="Where a replay may differ from the first attempt: at most 32 warnings, oldest first, if there are any."
+        ),
+    ] = None
+    found_results: Annotated[
+        list[FoundResult] | None,
+        Field(
+            description="What look-ups have found for calls that have ended in doubt and are not settled, if anything."
         ),
     ] = None
     late_results: Annotated[

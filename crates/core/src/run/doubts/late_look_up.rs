@@ -8,7 +8,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use super::look_up::{Finding, read_finding, task_of};
-use super::records::{DoubtRecord, LateFinding, LateSettlement};
+use super::records::{DoubtRecord, FoundResult, LateFinding, LateSettlement};
 use crate::event::{AddedEvent, Reconcile, Record, Settled};
 use crate::ids::StepIndex;
 use crate::json::Json;
@@ -60,6 +60,21 @@ impl Run {
     #[doc(hidden)]
     pub fn found_output(&self, step: StepIndex) -> Option<&Json> {
         self.learned(step)?.found.as_ref()
+    }
+
+    /// The outputs that look-ups have found for the calls that are still in doubt.
+    #[doc(hidden)]
+    pub fn found_results(&self) -> Vec<FoundResult> {
+        let learned = self.live.aftermaths.as_deref().into_iter().flatten();
+        let found = learned.filter_map(|(&(step, attempt), known)| {
+            let is_open = attempt == self.last_attempt(step) && self.has_ended_in_doubt(step);
+            Some(FoundResult {
+                output: known.found.as_ref().filter(|_| is_open)?.clone(),
+                step: self.address(step)?,
+                attempt,
+            })
+        });
+        found.collect()
     }
 
     /// The latest stored result of a look-up of an ended call.

@@ -73,6 +73,24 @@ pub enum LateFinding {
     Problem(Arc<str>),
 }
 
+/// An output that a look-up has found for a call which has ended in doubt.
+#[doc(hidden)]
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+pub struct FoundResult {
+    /// The call.
+    pub step: Address,
+    /// Its attempt.
+    pub attempt: Attempt,
+    /// The output.
+    pub output: Json,
+}
+
+impl From<FoundResult> for DoubtRecord {
+    fn from(found: FoundResult) -> Self {
+        Self::LookedUp(found.step, found.attempt, LateFinding::Found(found.output))
+    }
+}
+
 /// The sum of the records about one attempt.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub(in crate::run) struct Aftermath {

@@ -9,7 +9,7 @@ use crate::event::CallKind;
 use crate::ids::{Address, Attempt, StepId, StepIndex, ToolName};
 use crate::limits::OUTLINE_ERROR_CHARS;
 use crate::plan::{Plan, StepKind};
-use crate::run::{LateResult, ModelUse, Run, Spent, StepStatus};
+use crate::run::{FoundResult, LateResult, ModelUse, Run, Spent, StepStatus};
 use crate::time::Timestamp;
 
 #[derive(Serialize)]
@@ -25,6 +25,8 @@ struct OutlineView<'a> {
     unrecorded_tools: Vec<&'a str>,
     #[serde(skip_serializing_if = "<[_]>::is_empty")]
     late_results: &'a [LateResult],
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    found_results: Vec<FoundResult>,
     #[serde(skip_serializing_if = "Vec::is_empty")]
     possible_effects: Vec<Address>,
     #[serde(skip_serializing_if = "Vec::is_empty")]
@@ -101,6 +103,7 @@ pub fn outline_view<'a>(run: &'a Run, node: &'a str) -> impl Serialize + 'a {
         plan: run.plan.as_deref().map(plan_shape),
         execution_log: steps.filter_map(|step| line(run, step, &own)).collect(),
         late_results: run.late_results(),
+        found_results: run.found_results(),
         possible_effects: addresses(run, run.possible_effects()),
         undos_in_doubt: addresses(run, run.undos_left_in_doubt()),
         unmatched_calls: run.unmatched_calls().collect(),

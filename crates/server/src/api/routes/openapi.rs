@@ -51,6 +51,7 @@ pub(super) fn routes() -> Routes {
         crane_api_types::FollowMessage,
         crane_api_types::LateResult,
         crane_api_types::LateSettlement,
+        crane_api_types::FoundResult,
         crane_api_types::Run,
         crane_api_types::RunRewind,
         crane_api_types::RunSteps,

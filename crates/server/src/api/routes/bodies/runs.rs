@@ -133,6 +133,9 @@ struct LateResults {
     /// What at-most-once calls have reported after the end of their attempts, if anything.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     late_results: Vec<LateResult>,
+    /// What look-ups have found for calls that have ended in doubt and are not settled, if anything.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    found_results: Vec<crane_api_types::FoundResult>,
 }
 
 /// The part of a run with its calls in doubt.
