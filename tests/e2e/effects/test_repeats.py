@@ -58,7 +58,9 @@ def bank(node):
 @pytest.fixture(scope="module")
 def worker(node, tmp_path_factory):
     with python_worker(tmp_path_factory.mktemp("worker"), WORKFLOWS, node.url, node.variables) as running:
-        eventually(lambda: all(node.ask("GET", f"/tools/{name}").status == 200 for name in ["payout", "impatient", "shop"]))
+        eventually(
+            lambda: all(node.ask("GET", f"/tools/{name}").status == 200 for name in ["payout", "impatient", "shop"])
+        )
         yield running
 
 
