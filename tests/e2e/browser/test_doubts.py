@@ -125,6 +125,19 @@ def test_home_settles_the_call_of_a_cancelled_run(browser: Browser, office: Offi
     eventually((office.folder / "supper is released").exists)
 
 
+def test_the_dialog_of_a_fork_shows_what_a_look_up_has_found_since_the_end(browser: Browser, office: Office) -> None:
+    run = office.claim("settle", "brunch")
+    office.question(run)
+    office.api("DELETE", f"/runs/{run}")
+    office.until(run, "cancelled")
+    (office.folder / "brunch is listed").touch()
+    office.api("POST", f"/runs/{run}/steps/settle.pay.1/try-now")
+    eventually(lambda: office.api("GET", f"/runs/{run}").get("found_results"))
+    browser.open(office.page(f"runs/{run}"))
+    browser.click("button", "Fork…")
+    browser.see("dialog .effect p", 'has found "found"')
+
+
 def test_home_shows_an_ended_call_once_and_marks_its_run(browser: Browser, office: Office) -> None:
     office.api("PUT", "/tools/wire", {"idempotent": False})
     request = {"plan": {"steps": [{"id": "a", "tool": "wire"}]}, "labels": {"claim": "tea"}}
