@@ -53,7 +53,9 @@ crane.serve()
 @pytest.fixture(scope="module", autouse=True)
 def worker(node, tmp_path_factory):
     with python_worker(tmp_path_factory.mktemp("worker"), WORKFLOWS, node.url, node.variables):
-        eventually(lambda: all(node.ask("GET", f"/tools/{name}").status == 200 for name in ("insist", "hurry", "edited")))
+        eventually(
+            lambda: all(node.ask("GET", f"/tools/{name}").status == 200 for name in ("insist", "hurry", "edited"))
+        )
         yield
 
 
@@ -84,7 +86,7 @@ def test_neither_a_short_timeout_nor_a_retry_gets_past_the_hold(node):
     node.api("POST", f"/runs/{run}/signals/paid", {})
     eventually(lambda: bank.waits("kind=diverged") or node.api("GET", f"/runs/{run}")["status"] == "failed")
     assert bank.waits("kind=diverged")
-    node.api("POST", f"/runs/{run}/steps/hurry/answer", "fail")
+    node.api("POST", f"/runs/{run}/steps/hurry:code/answer", "fail")
     node.until(run, "failed")
     node.api("POST", f"/runs/{run}/retry", {})
     assert is_held(bank)
