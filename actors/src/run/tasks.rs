@@ -104,7 +104,10 @@ impl RunState {
     /// Tells the run which of its tools have read their references. That waits for a turn that writes anyway, and so
     /// costs no sync. It comes in time, since the end of a task and a new call each need such a turn.
     pub(super) fn report_reference_reads(&mut self) {
-        let may_write = |queued: &Queued| !matches!(&queued.input, Command::Entry(sent) if sent.entry.calls.is_empty());
+        let may_write = |queued: &Queued| match &queued.input {
+            Command::Entry(sent) => !sent.entry.calls.is_empty(),
+            _ => true,
+        };
         if self.work.has_tasks && self.queue.iter().any(may_write) {
             let steps = self.services.tasks.lock().take_reference_reads(self.run.id);
             for step in steps {
