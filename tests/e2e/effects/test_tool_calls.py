@@ -1,9 +1,12 @@
 """A function's calls of a tool that may be repeated: new options of the caller, and reads of the reference."""
 
+import json
 from contextlib import contextmanager
 
 from kit import eventually, python_worker
+from kit.web_client import bearer
 from payments import BROKEN, Bank, warnings
+from people import token
 
 WORKFLOWS = """
 import asyncio
@@ -70,3 +73,32 @@ def test_a_read_of_the_reference_counts_while_the_tool_still_runs(node, tmp_path
             second = bank.take()
             assert warnings(node, run) == [("repeated_effect", second["step"])] * has_read
             node.api("DELETE", f"/runs/{run}")
+
+
+def test_an_approval_wakes_a_suspended_function_whose_code_was_replaced(node):
+    bank = Bank(node, idempotent=True)
+    workflow = f"{bank.name}_flow"
+    node.api("PUT", f"/tools/{workflow}", {"workflow": {}})
+
+    def poll(version, **members):
+        body = {"session": workflow + version, "tools": [workflow], "slots": 0, "workflow_slots": 1, **members}
+        headers = {**bearer(token("olga")), "content-type": "application/json", "x-crane-code-version": version}
+        return node.send("POST", "/api/v1/work", json.dumps(body), headers).json["tasks"]
+
+    def send_call(version, **options):
+        [task] = poll(version, wait="20s")
+        call = {"id": "p", "tool": bank.name, "options": {"approve": True, **options}}
+        entry = {"task": task["task"], "n": 1, "calls": [call], "suspend": True}
+        node.api("POST", "/work/calls", {"session": workflow + version, "entries": [entry]})
+
+    run = start(bank, workflow)
+    send_call("v1")
+    poll("v1", closing=True)
+    poll("v2", wait="0s")
+    [question] = bank.waits("kind=approval")
+    node.api("POST", f"/runs/{run}/steps/{question['step']}/approve")
+    assert bank.poll(bank.name) == []
+    send_call("v2", delivery="at_most_once")
+    assert bank.end(error=BROKEN)["attempt"] == 1
+    assert node.api("GET", f"/runs/{run}")["possible_effects"] == [question["step"]]
+    node.api("DELETE", f"/runs/{run}")
