@@ -3,7 +3,7 @@
 from concurrent.futures import ThreadPoolExecutor
 
 import pytest
-from kit import eventually
+from kit import bearer, eventually
 from payments import BOOKED, BROKEN, Bank, nodes_on, on_terminal
 from tiers import longer
 
@@ -106,6 +106,16 @@ def test_a_call_without_reconcile_is_settled_in_an_open_run_and_in_an_ended_one(
     assert node.until(ended, "completed")["result"] == 7
 
 
+def test_kept_undos_are_pending_until_the_run_is_reopened(node):
+    bank = Bank(node, reconcile="ask")
+    run, _ = cancelled(bank)
+    # The mark keeps the run in the state that otherwise lasts only a moment.
+    node.crane("runs", "mark-checked", run)
+    node.crane("runs", "answer", run, "pay", "--fail")
+    view = node.api("GET", f"/runs/{run}")
+    assert (view["undo"], view.get("undos_kept_back")) == ({"completed": 0, "failed": 0, "pending": 2}, True)
+
+
 def test_a_mark_takes_a_call_that_has_raised_off_the_list(node):
     bank = Bank(node)
     run = bank.failed(bank.start(), error=BROKEN)
@@ -125,7 +135,7 @@ def test_metrics_count_them_only_on_request():
             asking.end(error=BROKEN)
 
         def scrape(query):
-            return node.ask("GET", f"{node.url}/metrics{query}").text
+            return node.send("GET", f"/metrics{query}", headers=bearer(node.token)).text
 
         eventually(lambda: "\ncrane_calls_in_doubt 3\n" in scrape("?all_doubts=true"))
         assert "crane_calls_in_doubt" not in scrape("") and 'crane_waits{kind="outcome"} 2' in scrape("")

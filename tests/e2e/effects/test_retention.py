@@ -82,8 +82,9 @@ def test_unchecked_runs_stay_until_they_are_checked_erased_or_too_old(store, tmp
         site.skip(8)
         site.has_only(runs, *spared)
         assert node.ask(*keyed).status == 200
+        # The keyed run lacks the label, and the contradicted one has that of another bank.
         asking = {wait["run_id"] for wait in bank.waits("kind=outcome&all_doubts=true")}
-        assert asking == {runs[name] for name in spared if name != "contradicted"}
+        assert asking == {runs[name] for name in spared if name not in ["keyed", "contradicted"]}
         node.api("POST", f"/runs/{runs['answered']}/steps/pay/answer", {"outcome": "fail"})
         for name in ["checked", "undo"]:
             node.api("POST", f"/runs/{runs[name]}/mark-checked")
