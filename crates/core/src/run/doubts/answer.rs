@@ -241,7 +241,7 @@ fn settle_as_answered(
 }
 
 /// Parses the answer in a signal. It is refused if it was sent as an approval or as a chat message, or by a sender who
-/// may give only some kinds of signal, or if it names an attempt that does not exist.
+/// may give only some kinds of signal.
 pub(super) fn read_answer(run: &Run, step: StepIndex, signal: &Signal) -> Result<Answer, Rejected> {
     let name = run.name_of(step);
     if signal.kind == SignalKind::Decision {
@@ -255,12 +255,6 @@ pub(super) fn read_answer(run: &Run, step: StepIndex, signal: &Signal) -> Result
             r#"step {name}: the answer about a call in doubt must be {{"outcome": "assume", "output": ...}}, {{"outcome": "repeat"}} or {{"outcome": "fail"}}"#
         )));
     };
-    let last = run.last_attempt(step);
-    if let Some(named) = answer.attempt.filter(|it| !(1..=last.0).contains(&it.0)) {
-        return Err(Rejected::UnfitAnswer(format!(
-            "step {name}: the call has had no attempt {named}; its latest is attempt {last}"
-        )));
-    }
     Ok(answer)
 }
 

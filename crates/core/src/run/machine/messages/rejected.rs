@@ -96,7 +96,10 @@ pub enum Rejected {
     #[error("step {0} does not wait any more")]
     WaitIsOver(String),
     /// The answer is for an earlier question of the step.
-    #[error("step {0} has asked a new question meanwhile; read that one and answer it")]
+    #[error(
+        "step {0} has asked a new question meanwhile, or never asked the one that the answer names; read its \
+         question and answer that"
+    )]
     AsksAgain(String),
     /// Several steps of that name wait.
     #[error("several steps wait under that name: answer one of {}", .0.join(", "))]

@@ -123,11 +123,8 @@ fn the_first_answer_counts_and_none_repeats_the_call() {
     for (data, refusal) in [
         (json!({"outcome": "repeat"}), "cannot repeat"),
         (json!({"outcome": "assume"}), "must be"),
-        (
-            json!({"outcome": "fail", "attempt": 2}),
-            "no attempt 2; its latest is attempt 1",
-        ),
-        (json!({"outcome": "fail", "attempt": 0}), "no attempt 0"),
+        (json!({"outcome": "fail", "attempt": 2}), "never asked"),
+        (json!({"outcome": "fail", "attempt": 0}), "never asked"),
         (assume(json!("x".repeat(70_000))), "shorten it"),
     ] {
         let said = flow.answer_ended(PAY, data).unwrap_err().to_string();
