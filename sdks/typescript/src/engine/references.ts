@@ -28,7 +28,8 @@ export function readReference(scope: Scope): string {
       attempt.bodies.stopAtReference(scope)
       throw Object.assign(new Error(STOPPED), { name: 'AbortError' })
     }
-    if (call?.request.body?.isIdempotent) (attempt.outbox.referenced ??= new Set()).add(start.id)
+    // A further attempt keeps the options of the first, which earlier code may have made without a safeguard.
+    if (call?.request.body?.isIdempotent || start.attempt > 1) (attempt.outbox.referenced ??= new Set()).add(start.id)
   }
   return referenceOf(scope)
 }

@@ -13,7 +13,8 @@ from .scope import Abandoned, Scope
 def read(scope: Scope) -> str:
     """The reference for the user's own code. Takes the lock, and raises `Abandoned` if the reference is withheld."""
     attempt, call = scope.attempt, scope.call
-    if not call or call.form.is_once or not accepts_referenced(attempt.task):
+    # A further attempt keeps the options of the first, which earlier code may have made without a safeguard.
+    if not call or (call.form.is_once and scope.number == 1) or not accepts_referenced(attempt.task):
         return scope.reference
     with attempt.host.lock:
         if scope.facts.get("withhold_reference"):

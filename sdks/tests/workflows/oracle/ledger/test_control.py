@@ -3,7 +3,7 @@
 from contextlib import closing
 
 from workflows.oracle.ledger.excuses import Reason
-from workflows.oracle.ledger.programs import paying, payment
+from workflows.oracle.ledger.programs import event, paying, payment
 from workflows.oracle.ledger.search import outcome_text
 from workflows.oracle.ledger.trial import PayingStage, play
 from workflows.oracle.programs import retry
@@ -24,3 +24,10 @@ def test_finds_each_warning_although_the_run_merges_them(site: Site):
     with closing(PayingStage(site, "undisturbed")) as stage:
         (outcome,) = play(stage, [paying(retry(3, payment(1, "once", lost=2)))])
     assert (outcome.faults, outcome.excused) == ([], {Reason.CALL_WARNED: 2}), outcome_text(outcome)
+
+
+def test_further_attempt_reports_its_reference_although_new_code_has_reconcile(site: Site):
+    program = paying(retry(2, payment(1, ("reference", "search"), lost=9)), events=[event("deploy")])
+    with closing(PayingStage(site, "undisturbed")) as stage:
+        (outcome,) = play(stage, [program])
+    assert (outcome.faults, outcome.excused) == ([], {Reason.CALL_WARNED: 1}), outcome_text(outcome)
