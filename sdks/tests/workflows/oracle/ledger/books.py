@@ -74,6 +74,8 @@ class Books:
         self._served: set[str] = set()
         """The references of all payments and refunds."""
         self._excuses: list[Excuse] = []
+        self._unseen: dict[str, Excuse] = {}
+        """For each call whose worker was killed, an excuse that lasts until its next attempt."""
         self._written_off: set[Payment] = set()
         """The payments that Crane was told to disregard."""
         self._wanted = Counter[tuple[str, str]]()
@@ -106,6 +108,8 @@ class Books:
         """Takes a request to pay. Returns what becomes of its answer: `finish`, `lose` or `decline`."""
         account = self.account(payment.claim)
         account.requests += 1
+        if payment.reference:
+            self._unseen.pop(payment.call, None)
         account.calls[payment.call] = payment.function
         account.unsettled.add(payment.call)
         is_lost = account.requests <= step["unheard"] + step["lost"]
@@ -162,13 +166,16 @@ class Books:
         """The same for a workflow. If an equal call `is_running`, that may pay what it has not paid so far."""
         paid = self.acknowledged(call)
         if self._wants_more(function, call, kept):
-            reason = Reason.KEPT
-        elif all(payment.safeguard not in AT_MOST_ONCE for payment in paid):
-            reason = Reason.NOTHING_INSIDE
+            reason, guarded = Reason.KEPT, frozenset[str]()
         else:
-            return
+            reason, guarded = Reason.NOTHING_INSIDE, frozenset(it.claim for it in paid if it.safeguard in AT_MOST_ONCE)
         for within in {call} if is_running else {payment.claim for payment in paid}:
-            self.excuse(Excuse(reason, within, is_for_new_function=True))
+            self.excuse(Excuse(reason, within, is_for_new_function=True, without=guarded))
+
+    def lose_body(self, claim: str, call: str) -> None:
+        """A worker was killed in a body, before it has told the node that this has read its reference."""
+        if any(it.call == call and it.safeguard == "reference" for it in self.account(claim).standing):
+            self._unseen.setdefault(call, Excuse(Reason.UNSEEN, claim))
 
     # People.
 
@@ -222,7 +229,7 @@ class Books:
             # A deployment has taken the key from a further attempt.
             self.excuse(Excuse(Reason.UNPROTECTED, payment.claim))
         if beside:
-            fitting = tuple(excuse for excuse in self._excuses if excuse.fits(payment, beside))
+            fitting = tuple(it for it in [*self._excuses, *self._unseen.values()] if it.fits(payment, beside))
             account.seconds.append(_Second(payment, beside, fitting, account.last_event))
         if payment.safeguard == "none":
             self.excuse(Excuse(Reason.UNPROTECTED, payment.claim))

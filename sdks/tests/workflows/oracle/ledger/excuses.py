@@ -34,9 +34,11 @@ class Reason(Enum):
     """The calls of a started run are not those of the source."""
     KEPT = "program: called again, and had neither dropped the first call nor got an error"
     """An equal call that fits no other row "is made" (effects-reference.md, Equal calls)."""
-    NOTHING_INSIDE = "program: called a workflow again in which no at-most-once call stood"
+    NOTHING_INSIDE = "program: called a workflow again in which no at-most-once call had paid the claim"
     """The last row of "A call inside another call"."""
     UNPROTECTED = "program: paid with a step that has no safeguard"
+    UNSEEN = "program: paid with an idempotency key, and the worker was killed before Crane saw it read"
+    """A call that is not at most once counts only if it "has read its `reference`", which its worker has to report."""
     REPLACES = "replaces an excused payment that was refunded"
     """A call that was undone does not stand, and a retry makes it again."""
 

@@ -148,6 +148,13 @@ def test_payment_without_safeguard_excuses_only_the_next():
     assert unexcused(pay(pay(Books(), A), B, safeguard="none")) == [B]
 
 
+def test_killed_body_excuses_only_until_its_next_attempt():
+    for attempts, faults in [([], [C]), ([A], [B, C])]:
+        books = pay(Books(), A, safeguard="reference")
+        books.lose_body(CLAIM, A)
+        assert unexcused(pay(books, *attempts, B, C, safeguard="reference")) == faults
+
+
 def test_refund_of_second_payment_lets_it_be_made_once_more():
     books = pay(Books(), A, B)
     books.refund(STEP, CLAIM, B, "undo")

@@ -93,7 +93,7 @@ def _play_together(stage: PayingStage, trials: "list[_Trial]") -> None:
         if not moving:
             (stage.replace_worker if trials[0].awaited == "deploy" else stage.let_timeouts_run_out)()
             for trial in trials:
-                trial.awaited = ""
+                trial.resume()
             continue
         waits = _open_waits(stage)
         if not all([trial.take_turn(waits) for trial in moving]):
@@ -129,6 +129,8 @@ class _Trial:
         self._order = itertools.count()
         self._seen: set[object] = set()
         self._counts = Counter[str]()
+        self._bodies: dict[str, tuple[str, str]] = {}
+        """The claim and the call of each payment that waits for the bank's answer, by its ticket."""
         self._safeguards: dict[str, str] = {}
         """The safeguard with which the attempts of each step key have begun."""
         self._now = self._turns = self._idle_turns = 0
@@ -146,6 +148,13 @@ class _Trial:
         while not self._notes.empty():
             self._take(self._notes.get())
         return has_news
+
+    def resume(self) -> None:
+        """The shared event has happened."""
+        if self.awaited == "deploy":
+            for claim, call in self._bodies.values():
+                self._books.lose_body(claim, call)
+        self.awaited = ""
 
     def take_turn(self, waits: dict[str, list[dict[str, Any]]]) -> bool:
         """Returns false if it could only wait."""
@@ -244,6 +253,7 @@ class _Trial:
         first = self._safeguards.setdefault(request["key"], own)
         safeguard = own if own in ("none", "reference") or first not in ("none", "reference") else first
         word = self._books.request(step, Payment(claim, call, safeguard, request["reference"]))
+        self._bodies[request["ticket"]] = claim, call
         self._counts["requests"] += 1
         self._counts["lost answers"] += word == "lose"
         self._counts["requests after a change of options"] += own != step["safeguards"][0]
@@ -280,6 +290,7 @@ class _Trial:
             self._operator.act(event)
 
     def _end_body(self, claim: str, word: str, request: dict[str, Any], generation: int) -> None:
+        self._bodies.pop(request["ticket"], None)
         if generation != self._stage.generation:
             return
         self._log(f"the body of {claim} {'returns' if word == 'finish' else 'raises'}", claim)
