@@ -38,7 +38,6 @@ pub(crate) enum Situation {
     QuestionRepeated,
     ResultLate,
     ResultRefused,
-    // Only the profile `rewinds` reaches the situations whose names begin with `Rewind`.
     RewindHeldUndo,
     RewindLostPayment,
     RewindLostRun,

@@ -11,8 +11,8 @@ use super::seed::{self, Report};
 use crate::checks::Situation;
 use crate::world::libc;
 
-/// A batch in which at least this many seeds hold must reach every rare situation but those of rewinds, unless its
-/// options restrict what the seeds do (`narrowing`).
+/// A batch in which at least this many seeds hold must reach every rare situation, unless its options
+/// restrict what the seeds do (`narrowing`).
 const THOROUGH: u64 = 200;
 
 #[derive(Default)]
@@ -48,7 +48,6 @@ impl Tally {
         Situation::VARIANTS
             .iter()
             .copied()
-            .filter(|name| !name.starts_with("rewind_"))
             .filter(is_missing)
             .collect()
     }

@@ -10,7 +10,7 @@ use crate::world::setup::{START, Setup};
 use crate::world::{below, one_in, pick};
 
 /// The faults and workloads that any profile may choose. The last fault and the last workload belong only to
-/// [`Profile::Rewinds`].
+/// the profiles with rewinds.
 const FAULTS: &[Fault] = Fault::VARIANTS.split_at(Rewind as usize).0;
 const WORKLOADS: &[Workload] = Workload::VARIANTS.split_at(Restores as usize).0;
 
@@ -43,14 +43,17 @@ pub(crate) enum Profile {
     Everything,
     /// Payments, while the database loses acknowledged writes. This profile runs only when it is requested by name.
     Rewinds,
+    /// A mixed seed in which the database also loses writes. It has only the workload that tolerates that.
+    MixedRewinds,
 }
 
 impl Profile {
-    /// Odd seeds are mixed, and even ones take the narrow profiles in turn.
+    /// Odd seeds are mixed, a fifth of them with rewinds. Even ones take the narrow profiles in turn.
     pub(crate) fn of(seed: u64) -> Self {
         let narrow = &Self::VARIANTS[1..Self::Rewinds as usize];
         match seed % 2 {
             0 => narrow[(seed / 2 % narrow.len() as u64) as usize],
+            _ if seed % 10 == 9 => Self::MixedRewinds,
             _ => Self::Mixed,
         }
     }
@@ -84,6 +87,7 @@ impl Profile {
                 some(FAULTS, pick(&[2, 4, 8])),
                 some(WORKLOADS, pick(&[4, 8])),
             ),
+            Self::MixedRewinds => (faults_with_rewinds(), vec![Restores]),
             Self::Everything => (FAULTS.to_vec(), WORKLOADS.to_vec()),
             Self::Submissions => (
                 vec![Ambush, Ambush, FullDisk, SlowStore],
@@ -155,7 +159,7 @@ impl Profile {
     fn setup(self) -> Setup {
         let usual = Setup::default();
         match self {
-            Self::Mixed => Setup {
+            Self::Mixed | Self::MixedRewinds => Setup {
                 nodes: pick(&[1, 2, 3, 3, 3, 4, 5]),
                 fault_gap: pick(&[1_500, 3_000, 6_000]),
                 store_delay: pick(&[2, 2, 20]),
@@ -227,6 +231,15 @@ impl Profile {
 fn faults_of_drops() -> Vec<Fault> {
     let of_worker = pick(&[WorkerKill, WorkerPause]);
     vec![of_worker, pick(&[Kill, Ambush, Drain]), pick(FAULTS)]
+}
+
+/// The faults of a mixed seed, and as many rewinds as all of them together.
+fn faults_with_rewinds() -> Vec<Fault> {
+    let mut faults = some(FAULTS, pick(&[2, 4, 8]));
+    // The simulated database cannot bring back a run that was removed.
+    faults.retain(|fault| *fault != Retention);
+    faults.resize(2 * faults.len().max(1), Rewind);
+    faults
 }
 
 fn sometimes_crowded(setup: &Setup) -> Setup {

@@ -107,7 +107,8 @@ impl Case {
 /// The workflow, which makes the calls in its input.
 pub(super) async fn payout(attempt: &mut Attempt) -> Option<()> {
     let (id, input) = (attempt.run_id(), attempt.task["input"].clone());
-    let is_first = database::has(id) && journal::look(id, |journal| journal.run.round.0 == 1);
+    // A lost run may be sent again before the function's next entry arrives, and is then in its first round.
+    let is_first = !database::has(id) || journal::look(id, |journal| journal.run.round.0 == 1);
     if input["fails"] == "at first" && is_first {
         return attempt.raise("on purpose").await;
     }
