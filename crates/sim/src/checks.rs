@@ -1,6 +1,7 @@
 //! The invariants that the simulation checks for every workload, and helpers that wait with a deadline.
 
 pub(crate) mod bank;
+pub(crate) mod bills;
 pub(crate) mod drops;
 pub(crate) mod excuses;
 pub(crate) mod journal;

@@ -2,6 +2,7 @@
 //! process.
 
 mod attempt;
+mod biller;
 mod payer;
 mod session;
 mod task;
@@ -52,6 +53,11 @@ pub(crate) enum Program {
         names: &'static [&'static str],
         function: RacingFunction,
     },
+    /// Such workflows that pay bills, with their look-ups, and the tool `refund`.
+    Biller {
+        names: &'static [&'static str],
+        function: RacingFunction,
+    },
     /// The workflow `payout` and the tools among `names`, which pay at the simulated bank. The tools `wire` and `giro`
     /// have a `reconcile` function that looks up whether a payment was made, and `cheque` has none.
     Payer {
@@ -67,6 +73,7 @@ impl Program {
             Self::Workflow { name, .. } => vec![name],
             Self::Workflows { names, .. }
             | Self::Racing { names, .. }
+            | Self::Biller { names, .. }
             | Self::Payer { names, .. } => names.to_vec(),
         }
     }
@@ -85,7 +92,9 @@ impl Program {
                 json!({ "reconcile": "look_up", "timeout": format!("{}ms", bank::TIMEOUT) })
             }
             Self::Payer { .. } if name == "cheque" => json!({ "idempotent": false }),
+            Self::Biller { .. } if name == "refund" => json!({ "idempotent": false }),
             Self::Payer { .. }
+            | Self::Biller { .. }
             | Self::Workflow { thread: None, .. }
             | Self::Workflows { .. }
             | Self::Racing { .. } => {

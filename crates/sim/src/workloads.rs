@@ -1,6 +1,7 @@
 //! Workloads: simulated clients that use only the HTTP API. Each checks its own results, in addition to the invariants
 //! that hold for all.
 
+mod bills;
 mod chats;
 mod claims;
 mod diaries;
@@ -50,6 +51,7 @@ pub(crate) enum Workload {
     Orders,
     Claims,
     Races,
+    Bills,
     Threads,
     Diaries,
     Chats,
@@ -89,6 +91,7 @@ impl Workload {
             Self::Orders => orders::run().boxed(),
             Self::Claims => claims::run().boxed(),
             Self::Races => races::run().boxed(),
+            Self::Bills => bills::run().boxed(),
             Self::Threads => threads::run().boxed(),
             Self::Diaries => diaries::run().boxed(),
             Self::Chats => chats::run().boxed(),

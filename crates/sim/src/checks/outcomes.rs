@@ -9,6 +9,7 @@ use crane_core::tool::ErrorKind;
 use crane_core::{Event, RunId, StepIndex};
 
 use super::Situation;
+use super::bills::{self, Try};
 use super::excuses::Culprit;
 use super::journal::{self, Entry, Journal};
 use super::ledger::{self, Call};
@@ -53,7 +54,8 @@ pub(crate) fn check(id: RunId) {
                     if is_unknown(event)
                         && journal.run.definition(step).is_some_and(Step::is_call) =>
                 {
-                    let is_excused = Attempt::before(journal, step, entry).may_be_unknown(call);
+                    let is_excused = Attempt::before(journal, step, entry).may_be_unknown(call)
+                        || is_slow_payment(journal, entry);
                     let made = call.map_or("never made", |_| "made");
                     ensure!(
                         is_excused,
@@ -67,6 +69,28 @@ pub(crate) fn check(id: RunId) {
             }
         }
     });
+}
+
+/// Whether an event is about the payment of a bill that has outlasted its timeout, or about a call that has joined one
+/// and so has its outcome.
+fn is_slow_payment(journal: &Journal, entry: &Entry) -> bool {
+    let run = &journal.run;
+    entry.record.step.is_some_and(|(step, attempt)| {
+        let of = Try {
+            run: run.id,
+            step: run.address(step).expect("the run has it").to_string(),
+            attempt: attempt.0.into(),
+        };
+        let mut earlier = journal
+            .of_step(step)
+            .filter(|it| it.record.seq < entry.record.seq);
+        let is_begun =
+            |it: &&Entry| ["call_joined", "step_started"].contains(&it.record.event.name());
+        let has_joined = earlier
+            .rfind(is_begun)
+            .is_some_and(|it| it.record.event.name() == "call_joined");
+        bills::was_slow(&of) || has_joined
+    })
 }
 
 fn is_unknown(event: &Event) -> bool {

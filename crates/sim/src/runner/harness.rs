@@ -32,26 +32,23 @@ fn all_hold(reports: &[Report]) -> bool {
     reports.iter().all(|report| report.holds)
 }
 
+fn with_profile(profile: &str, seed: u64) -> Command {
+    let mut command = seed::command(seed);
+    command.env("CRANE_SIM_PROFILE", profile);
+    command
+}
+
 fn tests() -> Vec<Test> {
-    let [first, mut again] = [(); 2].map(|()| {
-        let mut command = seed::command(7);
-        command.env("CRANE_SIM_PROFILE", "everything");
-        command
-    });
+    let [first, mut again] = [(); 2].map(|()| with_profile("everything", 7));
     libc::pin(again.env("CRANE_SIM_LOG", "1"));
     let mut narrow = seed::command(2);
     narrow
         .env("CRANE_SIM_WORKLOADS", "reused_keys")
         .env("CRANE_SIM_FAULTS", "");
-    let rewound = |number| {
-        let mut command = seed::command(number);
-        command.env("CRANE_SIM_PROFILE", "rewinds");
-        command
-    };
     let seeds = [
         Test {
             name: "seeds::a_few_hold_through_rewinds",
-            commands: (1..=2).map(rewound).collect(),
+            commands: vec![with_profile("rewinds", 1), with_profile("rewinds", 2)],
             passes: Box::new(|reports| {
                 let has_lost = |it: &Report| it.field("situations").contains("rewind_lost_");
                 all_hold(reports) && reports.iter().any(has_lost)
@@ -59,7 +56,10 @@ fn tests() -> Vec<Test> {
         },
         Test {
             name: "seeds::a_few_hold",
-            commands: (1..=4).map(seed::command).collect(),
+            commands: (1..=4)
+                .map(seed::command)
+                .chain([with_profile("doubts", 1)])
+                .collect(),
             passes: Box::new(all_hold),
         },
         Test {

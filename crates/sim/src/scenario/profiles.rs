@@ -39,6 +39,8 @@ pub(crate) enum Profile {
     Degraded,
     /// Workflows that drop calls, race signals, and undo steps whose bodies go on.
     Drops,
+    /// Functions that try a payment again, while an operator interferes and deployments change options.
+    Doubts,
     /// All workloads at once, for a few seconds.
     Everything,
     /// Payments, while the database loses acknowledged writes. This profile runs only when it is requested by name.
@@ -111,6 +113,7 @@ impl Profile {
                 vec![Payouts],
             ),
             Self::Drops => (faults_of_drops(), vec![Races]),
+            Self::Doubts => (faults_of_doubts(), vec![Bills]),
             Self::Rewinds => (
                 vec![
                     Rewind,
@@ -192,7 +195,7 @@ impl Profile {
                 fault_gap: 8_000,
                 ..usual
             },
-            Self::Ledger | Self::Drops => Setup {
+            Self::Ledger | Self::Drops | Self::Doubts => Setup {
                 nodes: pick(&[1, 2, 3]),
                 task_lease: 8_000,
                 ..usual
@@ -231,6 +234,10 @@ impl Profile {
 fn faults_of_drops() -> Vec<Fault> {
     let of_worker = pick(&[WorkerKill, WorkerPause]);
     vec![of_worker, pick(&[Kill, Ambush, Drain]), pick(FAULTS)]
+}
+
+fn faults_of_doubts() -> Vec<Fault> {
+    [faults_of_drops(), vec![Rollout, Rollout, Retention]].concat()
 }
 
 /// The faults of a mixed seed, and as many rewinds as all of them together.

@@ -12,7 +12,7 @@ use crate::cluster::client::{run_id, text};
 use crate::cluster::http::Request;
 use crate::world::{below, sleep, timeout};
 
-type End = Result<Value, &'static str>;
+pub(super) type End = Result<Value, &'static str>;
 
 /// Carries out the task of a look-up, or of the tool that pays.
 pub(super) async fn carry_out(worker: &Worker, task: &Value) {
@@ -64,7 +64,7 @@ pub(super) async fn run_local(
     function.send(json!({})).await
 }
 
-fn result(mut sent: Value, end: End) -> Value {
+pub(super) fn result(mut sent: Value, end: End) -> Value {
     match end {
         Ok(output) => sent["output"] = output,
         Err(message) => sent["error"] = json!({ "kind": "transient", "message": message }),

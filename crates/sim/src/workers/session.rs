@@ -9,7 +9,7 @@ use crane_core::RunId;
 use serde_json::{Value, json};
 use tokio::sync::{Notify, watch};
 
-use super::{Attempt, Program, Racer, payer, task};
+use super::{Attempt, Program, Racer, biller, payer, task};
 use crate::checks::excuses::{self, Culprit};
 use crate::cluster::client::{items, run_id, text};
 use crate::cluster::http::{Broken, Request};
@@ -96,12 +96,15 @@ impl Worker {
             Program::Workflow { .. }
             | Program::Workflows { .. }
             | Program::Racing { .. }
+            | Program::Biller { .. }
             | Program::Payer { .. } => ("workflow_slots", FUNCTIONS),
         };
         let slots = if *self.is_stopping.borrow() { 0 } else { slots };
         body[member] = json!(slots.saturating_sub(holding.len()));
-        if let Program::Payer { names, .. } = self.program {
-            let looking = names.iter().filter(|name| **name != "cheque");
+        if let Program::Payer { names, .. } | Program::Biller { names, .. } = self.program {
+            let looking = names
+                .iter()
+                .filter(|name| !["cheque", "refund"].contains(name));
             let look_ups = looking.map(|name| format!("reconcile:{name}"));
             body["tools"] = names
                 .iter()
@@ -192,7 +195,10 @@ impl Worker {
                     Program::Payer { .. } if task["workflow"].is_null() => {
                         payer::carry_out(&worker, &task).await
                     }
-                    Program::Racing { function, .. } => {
+                    Program::Biller { .. } if task["workflow"].is_null() => {
+                        biller::carry_out(&worker, &task).await
+                    }
+                    Program::Racing { function, .. } | Program::Biller { function, .. } => {
                         Racer::run(Attempt::new(worker.clone(), task, news), function).await
                     }
                     Program::Payer { function, .. }

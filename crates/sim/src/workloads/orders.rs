@@ -9,7 +9,7 @@ use serde_json::{Value, json};
 use super::steps::{self, ended_as, submit};
 use crate::checks::ledger::{self, Service};
 use crate::checks::outcomes::was_unknown;
-use crate::checks::{Situation, journal};
+use crate::checks::{Situation, bills, journal};
 use crate::cluster::client::{items, run_id, text};
 use crate::cluster::http::Request;
 use crate::cluster::tools::EFFECT;
@@ -72,7 +72,7 @@ pub(super) async fn operate() {
     loop {
         sleep(below(2_500)).await;
         for wait in items(&Request::get("waits").send().await.json) {
-            if wait["call"]["target"] != "wire" {
+            if wait["call"]["target"] != "wire" && wait["labels"][bills::LABEL].is_null() {
                 Process::outside().spawn(decide(wait.clone()));
             }
         }

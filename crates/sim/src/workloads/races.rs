@@ -42,11 +42,11 @@ fn any_sdk() -> Sdk {
 }
 
 /// A local call whose body takes `time`.
-fn work(id: &str, time: Millis) -> Value {
+pub(super) fn work(id: &str, time: Millis) -> Value {
     json!({ "id": id, "step": "work", "name": id, "input": { "time": time }, "options": { "idempotent": true } })
 }
 
-fn pause(id: &str, time: Millis) -> Value {
+pub(super) fn pause(id: &str, time: Millis) -> Value {
     json!({ "id": id, "wait": { "for": format!("{time}ms") } })
 }
 
@@ -55,6 +55,6 @@ fn undo() -> Value {
 }
 
 /// A time in the input of a function.
-fn millis(time: &Value) -> Millis {
+pub(super) fn millis(time: &Value) -> Millis {
     time.as_u64().expect("it is a time")
 }

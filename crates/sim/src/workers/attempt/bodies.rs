@@ -9,10 +9,11 @@ use serde_json::{Value, json};
 use super::Attempt;
 use crate::checks::ledger::Service;
 use crate::cluster::client::text;
-use crate::workers::payer::send_late;
+use crate::workers::biller;
+use crate::workers::payer::{End, result, send_late};
 use crate::world::{Millis, now};
 
-/// The service that each body calls, for `input.time` milliseconds.
+/// The service that each body but that of `pay` calls, for `input.time` milliseconds.
 pub(crate) const WORK: Service = Service::idempotent("work");
 
 /// The bodies that have begun and are not reported yet, by the ids of their calls.
@@ -23,7 +24,7 @@ struct Body {
     attempt: Value,
     deadline: Option<Millis>,
     is_overdue: bool,
-    receipt: Arc<OnceLock<usize>>,
+    end: Arc<OnceLock<End>>,
 }
 
 impl Bodies {
@@ -35,20 +36,18 @@ impl Bodies {
             attempt: start["attempt"].clone(),
             deadline: timeout.map(|timeout| now() + timeout),
             is_overdue: false,
-            receipt: Arc::default(),
+            end: Arc::default(),
         };
-        let (run, news, receipt) = (
-            function.run_id(),
-            function.news.clone(),
-            body.receipt.clone(),
-        );
-        let (time, start) = (call["input"]["time"].as_u64().unwrap_or(0), start.clone());
+        let (run, news, end) = (function.run_id(), function.news.clone(), body.end.clone());
         self.0.insert(text(&call["id"]).to_owned(), body);
+        let (call, start) = (call.clone(), start.clone());
         function.worker.process.spawn(async move {
-            let number = WORK
-                .call(run, text(&start["step"]), text(&start["key"]), time)
-                .await;
-            receipt.get_or_init(|| number);
+            let (step, key) = (text(&start["step"]), text(&start["key"]));
+            let outcome = match call["input"]["time"].as_u64() {
+                Some(time) => Ok(json!(WORK.call(run, step, key, time).await)),
+                None => biller::pay(run, &call, &start).await,
+            };
+            end.get_or_init(|| outcome);
             news.notify_one();
         });
     }
@@ -86,14 +85,12 @@ impl Bodies {
         let mut results = Vec::new();
         for (id, mut body) in std::mem::take(&mut self.0) {
             let attempt = &body.attempt;
-            match body.receipt.get().copied() {
-                Some(receipt) if body.is_overdue => {
+            match body.end.get().cloned() {
+                Some(end) if body.is_overdue => {
                     let late = json!({ "call": id, "attempt": attempt });
-                    send_late(task, late, Ok(json!(receipt))).await;
+                    send_late(task, late, end).await;
                 }
-                Some(receipt) => {
-                    results.push(json!({ "id": id, "attempt": attempt, "output": receipt }))
-                }
+                Some(end) => results.push(result(json!({ "id": id, "attempt": attempt }), end)),
                 None => {
                     if !body.is_overdue && body.deadline.is_some_and(|at| at <= now()) {
                         results.push(

@@ -5,7 +5,7 @@ use futures_util::future::BoxFuture;
 use serde_json::{Value, json};
 use strum::{Display, EnumString};
 
-use super::bodies::Bodies;
+use super::bodies::{Bodies, WORK};
 use super::{Attempt, End};
 use crate::checks::{Situation, drops, signals};
 use crate::cluster::client::{items, run_id, text};
@@ -76,6 +76,10 @@ impl Racer {
         &self.attempt.task
     }
 
+    pub(crate) fn version(&self) -> u64 {
+        self.attempt.version()
+    }
+
     /// Whether the function may use the options `interruptible` and `clean_up`.
     pub(crate) fn has_drops(&self) -> bool {
         self.sdk != Sdk::Earlier
@@ -87,13 +91,24 @@ impl Racer {
 
     /// Makes all calls, returns the position and the end of the first that ends, and drops the others.
     pub(crate) async fn race(&mut self, calls: &[Value]) -> Option<(usize, End)> {
+        let (winner, end) = self.first(calls).await?;
+        self.give_up(&calls[..winner]);
+        self.give_up(&calls[winner + 1..]);
+        Some((winner, end))
+    }
+
+    /// Drops calls with the next entry.
+    pub(crate) fn give_up(&mut self, calls: &[Value]) {
+        (self.losers).extend(calls.iter().map(|call| text(&call["id"]).to_owned()));
+    }
+
+    /// As [`Self::race`], but the other calls go on.
+    pub(crate) async fn first(&mut self, calls: &[Value]) -> Option<(usize, End)> {
         let ids = Vec::from_iter(calls.iter().map(|call| text(&call["id"]).to_owned()));
         self.attempt.reached.extend(ids.iter().cloned());
-        let mut may_suspend = calls.iter().all(|call| call["step"].is_null()) && one_in(2);
+        let mut may_suspend = calls.iter().all(|call| call["step"] != WORK.name) && one_in(2);
         loop {
             if let Some(winner) = self.first_ended(&ids) {
-                let losers = ids.iter().filter(|id| **id != ids[winner]);
-                self.losers.extend(losers.cloned());
                 return Some((winner, self.hand_over(&calls[winner])));
             }
             let record = &mut self.attempt.record;
