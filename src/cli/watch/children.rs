@@ -14,12 +14,12 @@ const READ_RUNS: usize = 100;
 pub(in crate::cli) struct ChildrenInDoubt(pub(super) Vec<Run>);
 
 impl ChildrenInDoubt {
-    /// Those that stand in the way of the run's retry or of its undos. Most runs have none to read.
+    /// The children that stand in the way of the run's retry or of its undos. Most runs have none to read.
     pub(in crate::cli) async fn of(run: &Run, client: &Client) -> Self {
         Self::read(run, client, stopped_children).await
     }
 
-    /// All of them, also those that are still running or have completed.
+    /// All children with calls in doubt, also those that are still running or have completed.
     pub(in crate::cli) async fn anywhere_below(run: &Run, client: &Client) -> Self {
         Self::read(run, client, all_children).await
     }
