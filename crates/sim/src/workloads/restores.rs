@@ -158,15 +158,15 @@ fn next_order(journal: &Journal, is_present: bool) -> Option<(String, Value)> {
     }
 }
 
-/// Whether the call has an undo, and its run began while a rewind was shown.
+/// Whether the call has an undo, or a parent's step around it has one, and its run began while a rewind was shown.
 fn may_have_been_undone(journal: &Journal, call: StepIndex) -> bool {
     let run = &journal.run;
+    let has_undo = run.definition(call).is_some_and(|step| step.undo.is_some());
     let is_resent = journal.entries.iter().any(|entry| {
-        matches!(entry.record.event.added_event(), Some(AddedEvent::RunRewound(mark)) if mark.extent == Extent::Resent)
+        matches!(entry.record.event.added_event(), Some(AddedEvent::RunRewound(mark))
+            if mark.extent == Extent::Resent && (has_undo || mark.has_undo_above))
     });
-    is_resent
-        && run.doubt(call).is_some_and(|doubt| doubt.is_of_rewind)
-        && run.definition(call).is_some_and(|step| step.undo.is_some())
+    is_resent && run.doubt(call).is_some_and(|doubt| doubt.is_of_rewind)
 }
 
 fn check_end(journal: &Journal, was_unknown: bool) {

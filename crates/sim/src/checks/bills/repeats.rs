@@ -94,7 +94,7 @@ impl Pair<'_> {
             // The source of a fork was still on its way to its payment.
             || top != other_top && older.started >= accepted(fork)
             || is_inside && self.has_lapsed()
-            || self.is_hedged && self.follows_result()
+            || self.is_hedged && (self.follows_result() || self.is_one_batch())
             || top == other_top && first.of.run != self.second.of.run && outruns_stop(of_earlier_try)
     }
 
@@ -108,6 +108,21 @@ impl Pair<'_> {
         let times = Vec::from_iter(times);
         let span = times.iter().max().zip(times.iter().min());
         span.is_some_and(|(last, first)| last.since(*first) > limits::RECENT_EFFECT)
+    }
+
+    /// Whether both calls were made at once, as when a fork or a retry replays past a timer that has fired. The node
+    /// cannot tell that from a list of equal calls.
+    fn is_one_batch(&self) -> bool {
+        let made = |payment: &Payment| {
+            journal::look(payment.of.run, |journal| {
+                let step = journal.run.find(&payment.of.step)?;
+                let again = journal
+                    .of_step(step)
+                    .rfind(|it| it.record.event.name() == "call_repeated");
+                Some((payment.of.run, again.or(journal.of_step(step).next())?.at))
+            })
+        };
+        made(self.first) == made(self.second)
     }
 
     /// Whether the first call had completed when the second was made, which makes that a call of its own.
