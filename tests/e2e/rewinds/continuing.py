@@ -8,7 +8,7 @@ from collections.abc import Callable, Iterator
 from hashlib import sha256
 from typing import Any
 
-from compatibility import store_01e03355, store_payments, store_races
+from compatibility import store_01e03355, store_payments, store_races, store_repeats
 from kit import ROOT, Node, Process, Response, Server, eventually, python_worker, token_hash
 
 ECHO = {"steps": [{"id": "a", "tool": "echo"}]}
@@ -242,6 +242,11 @@ def end_payments(node: Node, _: Any) -> None:
         store_payments.continue_runs(store_payments.Desk(node.url))
 
 
+def end_repeats(node: Node, _: Any) -> None:
+    with python_worker(node.folder, store_repeats.APPLICATION, node.url, store_repeats.VERSION, name="app"):
+        store_repeats.continue_runs(store_repeats.Desk(node.url))
+
+
 CONTINUATIONS: dict[str, Callable[[Node, Any], None]] = {
     **dict.fromkeys(
         ["cluster", "console", "doubts", "loops-and-waits", "receipts", "schedules", "workers"], signal_runs
@@ -259,6 +264,7 @@ CONTINUATIONS: dict[str, Callable[[Node, Any], None]] = {
     "notes": roll_back,
     "payments": end_payments,
     "races": end_races,
+    "repeats": end_repeats,
     "rewound": assume_payments,
     "threads": continue_turns,
     "values": read_value,
