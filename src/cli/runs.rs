@@ -6,6 +6,7 @@ mod filters;
 mod follow_link;
 mod fork;
 mod fork_key;
+mod fork_running;
 mod last;
 mod list;
 mod messages;
@@ -79,7 +80,8 @@ pub(super) enum Command {
     Resume(One),
     /// Start the next attempt of a step now, in place of waiting for its time
     ///
-    /// For a workflow that is held, this runs its function again, as is needed after a fix of its code.
+    /// For a workflow that is held, this runs its function again, as is needed after a fix of its code, or once an
+    /// earlier call that holds it is settled or undone.
     TryNow(control::TryNow),
     /// End the run's next sleep, timeout of a wait, or backoff now
     SkipTimer(One),

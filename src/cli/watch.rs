@@ -24,12 +24,12 @@ use crate::live::names;
 use crate::output;
 
 pub(super) use advice::{
-    print_late_results, print_unknown_calls, print_withheld_undos, returned_undo, unknown_outcomes,
-    with_flags,
+    input_line, print_late_results, print_late_results_below, print_unknown_calls,
+    print_withheld_undos, returned_undo, unknown_outcomes, with_flags,
 };
 pub(super) use answers::{how_to_answer, how_to_decide, how_to_signal};
-pub(super) use children::ChildrenInDoubt;
-pub(super) use doubts::how_to_settle_all;
+pub(super) use children::{ChildrenInDoubt, running_below};
+pub(super) use doubts::{how_to_settle_all, how_to_settle_call};
 pub(super) use repeats::{names, steps};
 
 /// The option that a command needs to execute a workflow in its own process.
@@ -108,7 +108,7 @@ pub(super) fn how_to_end_hold(
         format!("\nto {what}: crane runs answer {id} {step}{sending} --data {word}")
     });
     format!(
-        "to run the code again after a fix: crane runs try-now {id} {step}{option}{}",
+        "to run the code again, after a fix or once an earlier call is settled or undone: crane runs try-now {id} {step}{option}{}",
         String::from_iter(answers)
     )
 }
@@ -249,6 +249,7 @@ pub(super) fn advise(
     let is_past_settling = |step| !run.has_ended_in_doubt(step);
     let has_success = |step| !run.is_outcome_unknown(step);
     print_unknown_calls(run, |step| is_past_settling(step) || has_success(step));
+    print_late_results_below(children);
     if let Some((id, status)) = fork {
         output::note(&format!(
             "fork {id} has already been made to repeat {}, and is {}: crane runs show {id}{option}",

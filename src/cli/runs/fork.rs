@@ -13,8 +13,11 @@ use crane_core::RunId;
 use serde_json::Value;
 
 use super::fork_key::default_key;
+use super::fork_running;
 use super::reference::Reference;
-use super::repeats::{Guard, confirm_named, read, read_preview};
+use super::repeats::{
+    Guard, confirm_named, confirm_named_below, print_findings, read, read_preview,
+};
 use crate::cli::failure::Failure;
 use crate::cli::format::Shape;
 use crate::cli::launch::{Launch, Started};
@@ -136,14 +139,11 @@ impl Forking {
     async fn preview(&self, target: &Target) -> Result<u8, Failure> {
         let preview = target.open(Access::Execute, async |connection| {
             let source = self.arguments.id.find(&connection.client).await?;
-            let preview = connection
-                .client
-                .preview_fork_json(source, &self.edits)
-                .await;
-            let json = preview.map_err(|error| self.refused(error))?;
-            let (preview, warning) = read_preview::<ForkPreview>(&connection.client, &json).await?;
+            let client = &connection.client;
+            let (json, preview, warning) = Box::pin(self.foresee(client, source)).await?;
             if !preview.unknown_outcomes.is_empty() {
-                watch::print_late_results(&Box::pin(connection.client.folded(source)).await?);
+                let run = Box::pin(client.folded(source)).await?;
+                Box::pin(print_findings(client, &run)).await;
             }
             Ok((json, preview, warning))
         });
@@ -159,17 +159,42 @@ impl Forking {
         Ok(0)
     }
 
-    /// Asks on a terminal before the fork repeats calls that may have had an effect.
-    async fn confirm(&self, client: &Client, source: RunId) -> Result<(), Failure> {
-        let guard @ Guard::Asks(_) = Guard::new(false, true) else {
-            return Ok(());
-        };
+    /// The preview as JSON and as a value, and the warning about the calls that the guard lets pass.
+    async fn foresee(
+        &self,
+        client: &Client,
+        source: RunId,
+    ) -> Result<(Value, ForkPreview, Option<String>), Failure> {
         let json = client.preview_fork_json(source, &self.edits).await;
         let json = json.map_err(|error| self.refused(error))?;
-        let advice = "if a call had its effect, retry its run with --assume STEP=OUTPUT";
-        match read_preview::<ForkPreview>(client, &json).await? {
-            (_, Some(warning)) => guard.allow(&warning, advice).await,
-            (_, None) => Ok(()),
+        let (preview, ended) = read_preview::<ForkPreview>(client, &json).await?;
+        let running = Box::pin(fork_running::warning(client, source, &preview)).await;
+        let warning = ended
+            .into_iter()
+            .chain(running)
+            .reduce(|all, next| format!("{all}\n{next}"));
+        Ok((json, preview, warning))
+    }
+
+    /// Asks on a terminal before the fork repeats calls that may have had an effect. Without one, it returns the warning
+    /// for a detached fork, whose own warnings the command never shows.
+    async fn confirm(&self, client: &Client, source: RunId) -> Result<Option<String>, Failure> {
+        match Guard::new(false, true) {
+            guard @ Guard::Asks(_) => {
+                let (_, _, warning) = Box::pin(self.foresee(client, source)).await?;
+                if let Some(warning) = warning {
+                    let advice =
+                        "if a call had its effect, retry its run with --assume STEP=OUTPUT";
+                    guard.allow(&warning, advice).await?;
+                }
+                Ok(None)
+            }
+            // Only the request for the fork itself may fail a script.
+            _ if self.arguments.detach => {
+                let foreseen = Box::pin(self.foresee(client, source)).await;
+                Ok(foreseen.ok().and_then(|(_, _, warning)| warning))
+            }
+            _ => Ok(None),
         }
     }
 
@@ -193,9 +218,11 @@ impl Forking {
                 key.get_or_insert_with(|| default_key(&run, repeat));
                 let is_unchecked = run.status().is_ended() && run.unchecked_calls().next().is_some();
                 unchecked.set(is_unchecked.then_some(source));
+                let children = Box::pin(print_findings(client, &run)).await;
                 Box::pin(confirm_named(&run, repeat)).await?;
+                Box::pin(confirm_named_below(&children, repeat)).await?;
             }
-            Box::pin(self.confirm(client, source)).await?;
+            let unasked = Box::pin(self.confirm(client, source)).await?;
             let (fork, exists) = Box::pin(self.fork(client, source, key.as_deref())).await?;
             // If `key` is `None`, a random key was sent, so an existing fork comes from this command's own earlier
             // attempt.
@@ -206,6 +233,8 @@ impl Forking {
                     "fork {id} has already been made, and is {status}; no new run was started. To make another one, \
                      add --key with a new key"
                 ));
+            } else if let Some(warning) = unasked {
+                output::note(&format!("{warning}\nThe fork has started all the same."));
             }
             Ok(Started::new(fork, is_existing))
         });
@@ -255,7 +284,8 @@ impl Forking {
             Err(error) if error.detail::<Vec<String>>("unknown_outcomes").is_some() => {
                 // With `--repeat`, they were shown before the request.
                 if repeat.is_empty() {
-                    watch::print_late_results(&Box::pin(client.folded(source)).await?);
+                    let run = Box::pin(client.folded(source)).await?;
+                    Box::pin(print_findings(client, &run)).await;
                 }
                 Err(refused(error))
             }

@@ -12,11 +12,11 @@ use serde_json::Value;
 use crate::cli::failure::Failure;
 use crate::cli::request::refuses_whole_body;
 use crate::cli::screen::terminal::Terminal;
-use crate::cli::watch;
+use crate::cli::watch::{self, ChildrenInDoubt};
 use crate::output::{self, one_line};
 
 /// The most calls that a warning lists.
-const NAMED: usize = 10;
+pub(super) const NAMED: usize = 10;
 /// The longest input or error that is shown for a call, in characters.
 const CHARS: usize = 200;
 
@@ -74,27 +74,49 @@ impl Guard {
     }
 }
 
-/// Shows what has become known about the run's calls since their end, if `repeat` names any step. The user may have
-/// decided on the repeat before a look-up found that call's result, so a terminal is then asked once more.
-pub(super) async fn confirm_named(run: &Run, repeat: &[String]) -> Result<(), Failure> {
-    if repeat.is_empty() {
-        return Ok(());
-    }
+/// Shows what has become known about the calls of a run and of its children since their end, and returns those children.
+pub(super) async fn print_findings(client: &Client, run: &Run) -> ChildrenInDoubt {
+    let children = ChildrenInDoubt::anywhere_below(run, client).await;
     watch::print_late_results(run);
+    watch::print_late_results_below(&children);
+    children
+}
+
+/// Asks a terminal once more if `repeat` names a call of the run whose result a look-up has found, since the user may
+/// have decided on the repeat before that.
+pub(super) async fn confirm_named(run: &Run, repeat: &[String]) -> Result<(), Failure> {
     let found = run.found_results();
     let steps = found.iter().map(|found| found.step.as_str());
     let named = Vec::from_iter(steps.filter(|step| repeat.iter().any(|name| name == step)));
     if named.is_empty() {
         return Ok(());
     }
+    let advice = format!("crane runs retry {} --assume STEP=OUTPUT", run.id);
+    confirm_found(&named.join(", "), &advice).await
+}
+
+/// As [`confirm_named`], for the calls in the children below the steps in `repeat`. Only a fork repeats these.
+pub(super) async fn confirm_named_below(
+    children: &ChildrenInDoubt,
+    repeat: &[String],
+) -> Result<(), Failure> {
+    let named = children.below(repeat).into_iter().flat_map(|child| {
+        let found = child.run.found_results().into_iter();
+        found.map(move |found| format!("{} of the child run {}", found.step, child.run.id))
+    });
+    let named = Vec::from_iter(named);
+    if named.is_empty() {
+        return Ok(());
+    }
+    let advice = "crane runs answer CHILD STEP --assume JSON, and then retry the source";
+    confirm_found(&named.join(", "), advice).await
+}
+
+async fn confirm_found(calls: &str, command: &str) -> Result<(), Failure> {
     let warning = format!(
-        "warning: a look-up has found a result for {}, so --repeat may have that effect twice",
-        named.join(", ")
+        "warning: a look-up has found a result for {calls}, so --repeat may have that effect twice"
     );
-    let advice = format!(
-        "to go on with that result: crane runs retry {} --assume STEP=OUTPUT",
-        run.id
-    );
+    let advice = format!("to go on with that result: {command}");
     Guard::new(false, true).allow(&warning, &advice).await
 }
 

@@ -10,16 +10,18 @@ use crane_core::{Json, Run, RunStatus};
 use serde_json::Value;
 
 use super::reference::Reference;
-use super::repeats::{Guard, confirm_named};
+use super::repeats::{Guard, NAMED, confirm_named, print_findings};
 use super::waiting;
 use crate::cli::failure::Failure;
 use crate::cli::format::Shape;
 use crate::cli::launch::{Beginning, Launch, Started};
+use crate::cli::request;
 use crate::cli::session::Access;
 use crate::cli::supervised::WorkOptions;
 use crate::cli::target::{Place, Target};
-use crate::cli::{request, watch};
+use crate::cli::watch::{self, ChildrenInDoubt};
 use crate::live::names;
+use crate::output;
 
 #[derive(Debug, Args)]
 pub(crate) struct Retry {
@@ -86,7 +88,11 @@ impl Retry {
                     before.id
                 )));
             }
-            Box::pin(confirm_named(&before, &self.repeat)).await?;
+            if !self.repeat.is_empty() {
+                let children = Box::pin(print_findings(client, &before)).await;
+                warn_of_unreached(&children, &self.repeat, &target.option());
+                Box::pin(confirm_named(&before, &self.repeat)).await?;
+            }
             let retried = Box::pin(self.send(client, &before, &options)).await?;
             retried.map_err(|error| refused(error, &before, &self.repeat, &target))?;
             Ok(Started {
@@ -121,6 +127,27 @@ impl Retry {
         let advice = "retry the run of each call with --assume STEP=OUTPUT if it had its effect, or with --repeat STEP if not";
         guard.send(client, retry, advice).await
     }
+}
+
+/// Warns of the calls below the steps in `repeat` that only an answer in their own child run releases.
+fn warn_of_unreached(children: &ChildrenInDoubt, repeat: &[String], option: &str) {
+    let warnings = children.below(repeat).into_iter().flat_map(|child| {
+        let (via, run) = (&child.via, &child.run);
+        let calls = run.ended_doubts().into_iter();
+        let calls = calls.filter(move |step| run.is_outcome_unknown(*step) || run.reconcile(*step).is_some());
+        calls.filter_map(move |step| {
+            Some(format!(
+                "warning: --repeat {via} does not reach step {} of the child run {}, whose outcome is unknown; settle \
+                 it there, and then retry this run\n{}",
+                run.address(step)?,
+                run.id,
+                watch::how_to_settle_call(run, step, option)?
+            ))
+        })
+    });
+    warnings
+        .take(NAMED)
+        .for_each(|warning| output::note(&warning));
 }
 
 /// Explains what to do with a run that has not failed. The node would refuse the retry as well, but the request would

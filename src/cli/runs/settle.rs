@@ -10,15 +10,17 @@ use crane_core::run::{Doubt, OpenWaits};
 use crane_core::{Address, Attempt, Run, RunId, RunStatus};
 
 use super::control::{Change, change};
-use super::last;
 use super::reference::Reference;
+use super::{last, waiting};
 use crate::cli::failure::{FAILED, Failure};
 use crate::cli::format::Format;
+use crate::cli::place::{quoted_word, sender_option};
+use crate::cli::screen::terminal::Terminal;
 use crate::cli::session::Access;
 use crate::cli::target::Target;
 use crate::cli::watch::{self, ChildrenInDoubt};
 use crate::live::calls;
-use crate::output::one_line;
+use crate::output::{self, one_line};
 
 /// How much longer than its look-up may take the command waits for the fate of a repeat.
 const CHECK_MARGIN: Duration = Duration::from_secs(5);
@@ -53,7 +55,8 @@ impl Settling {
             if before.calls_in_doubt().next().is_none() && before.ended_doubts().is_empty() {
                 return Err(Box::pin(no_doubt(&before, client, &connection.option)).await);
             }
-            let (step, attempt) = self.call(&before)?;
+            let (step, attempt) = self.call(&before, &connection.option)?;
+            Box::pin(self.confirm_if_held(&before, &step, &connection.option)).await?;
             let comment = self.comment.as_deref();
             let run = client
                 .settle(id, step.as_str(), attempt, &self.answer, comment)
@@ -72,6 +75,45 @@ impl Settling {
             })
         });
         sent.await
+    }
+
+    /// Makes sure that `--fail` or `--repeat` without a step is not a slip for `--data fail` or `--data repeat`, which
+    /// answer a hold. A script is only told if the call is open, since scripts for earlier releases answer it that way.
+    async fn confirm_if_held(
+        &self,
+        run: &Run,
+        step: &Address,
+        option: &str,
+    ) -> Result<(), Failure> {
+        let is_open = run
+            .find(step.as_str())
+            .is_some_and(|call| run.doubt(call).is_some());
+        let flag = match self.answer {
+            _ if self.step.is_some() || run.first_held().is_none() => return Ok(()),
+            OutcomeAnswer::Fail => "--fail",
+            OutcomeAnswer::Repeat if is_open => "--repeat",
+            _ => return Ok(()),
+        };
+        let (id, word, sending) = (run.id, quoted_word(step), sender_option(option));
+        let choice = format!(
+            "run {id} is held, and its step {step} is in doubt. {flag} does not answer the hold: it says that this call \
+             had no effect, so the call may be made again\n\
+             to settle the call: crane runs answer {id} {word}{sending} {flag}{}",
+            hold_commands(run, option)
+        );
+        let terminal = Terminal::of_this_process();
+        if terminal.is_none() && !is_open {
+            return Err(Failure::failed(format!("nothing was settled; {choice}")));
+        }
+        output::note(&format!("warning: {choice}"));
+        if let Some(terminal) = terminal
+            && !terminal
+                .confirms(&format!("Settle {step} as not done?"))
+                .await
+        {
+            return Err(Failure::failed("nothing was settled"));
+        }
+        Ok(())
     }
 
     /// What has become of the answer, as the end of a sentence about its step, and the exit code.
@@ -127,7 +169,7 @@ impl Settling {
     }
 
     /// The call and the attempt that the answer is about.
-    fn call(&self, run: &Run) -> Result<(Address, Attempt), Failure> {
+    fn call(&self, run: &Run, option: &str) -> Result<(Address, Attempt), Failure> {
         let calls = run
             .calls_in_doubt()
             .filter_map(|step| Some((run.address(step)?, run.doubt(step)?.attempt)));
@@ -158,8 +200,9 @@ impl Settling {
                     return Ok((step.clone(), self.attempt.map_or(*attempt, Attempt)));
                 }
                 (_, names) => format!(
-                    "name one of the calls of run {id} that are in doubt: {}",
-                    names.unwrap_or_default()
+                    "name one of the calls of run {id} that are in doubt: {}{}",
+                    names.unwrap_or_default(),
+                    hold_commands(run, option)
                 ),
             },
         ))
@@ -171,10 +214,20 @@ async fn no_doubt(run: &Run, client: &Client, option: &str) -> Failure {
     let (id, state) = (run.id, watch::state(run));
     let children = ChildrenInDoubt::anywhere_below(run, client).await;
     let below = watch::how_to_settle_all(run, &children, option).join("\n");
+    let holds = hold_commands(run, option);
     Failure::failed(match below.is_empty() {
-        true => format!("no call of run {id} is in doubt; the run is {state}"),
-        false => format!("no call of run {id} itself is in doubt, but {below}"),
+        true => format!("no call of run {id} is in doubt; the run is {state}{holds}"),
+        false => format!("no call of run {id} itself is in doubt, but {below}{holds}"),
     })
+}
+
+/// Further lines with the commands that end the run's holds, which the user may have meant.
+fn hold_commands(run: &Run, option: &str) -> String {
+    let holds = waiting::how_to_end_holds(run, option);
+    holds
+        .iter()
+        .flat_map(|hold| ["\n", hold.as_str()])
+        .collect()
 }
 
 /// The run once the answer about this step is no longer being checked, or else when `patience` is over.

@@ -25,7 +25,7 @@ pub(super) fn print_undos_left(run: &Run, children: &ChildrenInDoubt, option: &s
             "Not all steps were {undone}, but the run is marked as checked."
         ));
     } else if run.has_kept_undos() {
-        let mut runs = children.0.iter().chain([run]);
+        let mut runs = children.runs().chain([run]);
         let is_waiting = runs.any(|run| {
             let mut calls = run.ended_doubts().into_iter();
             calls.any(|step| run.reconcile(step).is_some())
@@ -84,7 +84,7 @@ fn undos_left_in_doubt(run: &Run, option: &str) -> Option<String> {
 
 /// Says which undos of a run and its children were not made because their calls are still in doubt.
 pub(in crate::cli) fn print_withheld_undos(run: &Run, children: &ChildrenInDoubt, option: &str) {
-    let withheld = [run].into_iter().chain(&children.0).filter_map(|run| {
+    let withheld = [run].into_iter().chain(children.runs()).filter_map(|run| {
         let calls = run.ended_doubts().into_iter();
         repeats::names(run, calls.filter(|step| run.is_undo_withheld(*step)))
     });
@@ -153,8 +153,20 @@ pub(in crate::cli) fn print_unknown_calls(run: &Run, is_wanted: impl Fn(StepInde
     print_late_results(run);
 }
 
-/// Prints the results that calls reported after their attempts had already ended.
+/// Prints the results that calls reported after their attempts had already ended, and what look-ups have found since.
 pub(in crate::cli) fn print_late_results(run: &Run) {
+    print_results(run, "");
+}
+
+/// As [`print_late_results`], for the runs below a run.
+pub(in crate::cli) fn print_late_results_below(children: &ChildrenInDoubt) {
+    for child in children.runs() {
+        print_results(child, &format!(" of the child run {}", child.id));
+    }
+}
+
+/// `place` follows the name of each step.
+fn print_results(run: &Run, place: &str) {
     for late in run.late_results() {
         let end = match (&late.output, &late.error) {
             (Some(output), _) => format!("returned {}", output.as_str()),
@@ -170,12 +182,12 @@ pub(in crate::cli) fn print_late_results(run: &Run) {
             output::one_line(&end, INPUT_CHARS),
         );
         output::note(&format!(
-            "late result: attempt {attempt} of step {step} has {end}"
+            "late result: attempt {attempt} of step {step}{place} has {end}"
         ));
     }
     for found in run.found_results() {
         output::note(&format!(
-            "late result: the look-up of step {} has found {}, which may be the effect of another run",
+            "note: the look-up of step {}{place} has found {}, which may be the effect of another run",
             found.step,
             output::one_line(found.output.as_str(), INPUT_CHARS)
         ));
@@ -213,7 +225,7 @@ pub(in crate::cli) fn returned_undo(run: &Run) -> Option<Address> {
 }
 
 /// A further line with the input of a call, by which a person finds its effect.
-pub(super) fn input_line(run: &Run, step: StepIndex) -> Option<String> {
+pub(in crate::cli) fn input_line(run: &Run, step: StepIndex) -> Option<String> {
     let input = input_for_logs(run, step)?;
     let input = output::one_line(input.as_str(), INPUT_CHARS);
     Some(format!("\nThe input of {}: {input}", run.address(step)?))

@@ -90,6 +90,7 @@ def test_an_ended_doubt_is_shown_with_one_command(node, declared):
 
     assert "--assume" in node.crane("runs", "answer", run, code=2).stderr
     assert "--assume" in node.crane("runs", "answer", run, "--data", "7", code=1).stderr
+    assert commands(node.crane("runs", "answer", run, "pay", "--data", "7", code=1).stderr) == commands(advice)
     assert "never asked" in node.crane("runs", "answer", run, "--fail", "--attempt", 7, code=1).stderr
     type_in(node, commands(advice)[1])
     assert "in doubt" not in node.crane("runs", "show", run).stderr
@@ -99,6 +100,7 @@ def test_an_answer_to_a_parent_names_the_child_with_the_open_question(node):
     bank = Bank(node, reconcile="ask")
     parent, child = bank.start_in_child(), bank.end(error=BROKEN)["run_id"]
     eventually(bank.waits)
+    assert "--assume JSON" in node.crane("runs", "answer", child, "pay", "--data", "7", code=2).stderr
     assert "never asked" in node.crane("runs", "answer", child, "--fail", "--attempt", 7, code=1).stderr
     assume, _ = commands(node.crane("runs", "answer", parent, "--fail", code=1).stderr)
     assert assume[2] == child

@@ -2,10 +2,11 @@
 
 import pytest
 from kit import eventually, python_worker
-from payments import Bank
+from payments import BROKEN, Bank, on_terminal
 
 WORKFLOWS = """
 import asyncio
+import contextlib
 import pathlib
 import crane
 
@@ -34,7 +35,10 @@ async def linger(ctx: crane.Flow, tool: str) -> None:
     await ctx.sleep("1h")
 
 @crane.workflow
-async def hurry(ctx: crane.Flow, tool: str) -> None:
+async def hurry(ctx: crane.Flow, tool: str, tip: str = "") -> None:
+    if tip:
+        with contextlib.suppress(crane.CallFailed):
+            await ctx.call(tip, {})
     first = asyncio.ensure_future(linger(tool))
     await ctx.signal("paid")
     first.cancel()
@@ -90,6 +94,35 @@ def test_neither_a_short_timeout_nor_a_retry_gets_past_the_hold(node):
     node.until(run, "failed")
     node.api("POST", f"/runs/{run}/retry", {})
     assert is_held(bank)
+
+
+def held(bank, run):
+    bank.node.api("POST", f"/runs/{run}/signals/paid", {})
+    assert is_held(bank)
+    return run
+
+
+def test_an_answer_that_may_be_meant_for_the_hold_does_not_settle_the_payment_silently(node):
+    bank = Bank(node, reconcile="look_up")
+    run, pay = start(bank, "hurry"), bank.end(error=BROKEN)["step"]
+    held(bank, run)
+    assert f"crane runs answer {run} {pay}" in node.crane("runs", "show", run).stderr
+    assert "--data fail" in node.crane("runs", "answer", run, "hurry", "--fail", code=1).stderr
+    for flag in ["--fail", "--repeat"]:
+        shown = on_terminal(node, "n", "runs", "answer", run, flag)
+        assert "--data fail" in shown and "nothing was settled" in shown
+    said = node.crane("runs", "answer", run, "--fail")
+    assert "was settled as failed" in said.stdout and "does not answer the hold" in said.stderr
+    assert "--data fail" in node.crane("runs", "answer", run, "--fail", code=1).stderr
+
+
+def test_a_script_has_to_name_the_ended_call_of_a_held_run(node):
+    bank, tips = Bank(node, reconcile="ask"), Bank(node)
+    run, tip = start(bank, "hurry", tip=tips.name), tips.end(error=BROKEN)["step"]
+    bank.end(output=1)
+    refusal = node.crane("runs", "answer", held(bank, run), "--fail", code=1).stderr
+    assert f"crane runs answer {run} {tip}" in refusal and "--data fail" in refusal
+    node.crane("runs", "answer", run, tip, "--fail")
 
 
 @pytest.mark.parametrize("has_paid", [True, False])

@@ -187,6 +187,22 @@ def test_a_repeat_shows_what_a_look_up_has_found_and_asks_on_a_terminal(node):
     assert "found_results" not in node.until(run, "completed")
 
 
+def test_a_parent_shows_what_a_look_up_has_found_in_its_child(node):
+    bank = Bank(node, reconcile="look_up")
+    run, child = cancelled(bank, in_child=True)
+    look_ups_find(bank, {"found": "receipt-7"}, lambda: "found" in bank.waits(ALL)[0]["outcome"])
+    found = f'step pay of the child run {child} has found "receipt-7"'
+    for words, code in [(["show"], 0), (["fork", "--preview"], 0), (["fork", "--detach"], 1)]:
+        said = node.crane("runs", *words, run, code=code).stderr
+        assert found in said and "late result" not in said
+    shown = on_terminal(node, "n", "runs", "fork", run, "--repeat", "inner", "--detach")
+    assert found in shown and "nothing was repeated" in shown
+    assert found in node.crane("runs", "fork", run, "--repeat", "inner", "--detach").stderr
+    bank.end(output="receipt-8")
+    said = node.crane("runs", "retry", run, "--repeat", "inner", "--detach").stderr
+    assert "--repeat inner does not reach step pay" in said and f"crane runs answer {child} pay" in said
+
+
 @pytest.mark.parametrize("in_child", [False, True])
 def test_undo_withholds_the_refund_of_a_call_that_its_look_up_does_not_find(node, in_child):
     bank, nothing = Bank(node, reconcile="look_up"), {"nothing": "not on the statement"}

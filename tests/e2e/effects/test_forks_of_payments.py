@@ -103,3 +103,18 @@ def test_a_fork_warns_of_a_call_that_its_guard_lets_pass_unless_it_is_named(node
         bank.end(output="paid again")
         node.until(fork, "completed")
         assert warnings(node, fork) == expected
+
+
+@pytest.mark.parametrize("in_child", [False, True])
+@pytest.mark.parametrize("has_raised", [False, True])
+def test_the_command_names_a_call_that_the_guard_lets_pass(node, in_child, has_raised):
+    bank = Bank(node)
+    run, task = bank.start_in_child() if in_child else bank.start(), bank.take()
+    if has_raised:
+        bank.failed(run, task=task, error=BROKEN)
+    call = f"pay of run {task['run_id']}" + (", below step inner" if in_child else "")
+    assert call in node.crane("runs", "fork", run, "--preview").stdout
+    forked = node.crane("runs", "fork", run, "--detach")
+    assert call in forked.stderr
+    bank.end(output="paid again")
+    node.until(forked.stdout.strip(), "completed")

@@ -11,6 +11,7 @@ use super::{Message, QUESTION_CHARS, Sending};
 use crate::cli::failure::Failure;
 use crate::cli::runs::reference::Reference;
 use crate::cli::runs::{last, waiting};
+use crate::cli::watch;
 use crate::live::names;
 use crate::output::one_line;
 
@@ -203,8 +204,26 @@ impl Message {
                 &format!("{to} is not held, but {held} is"),
                 option,
             )),
-            _ => Ok(to.to_owned()),
+            _ => self
+                .refusal_by_doubt(run, to, option)
+                .map_or(Ok(to.to_owned()), Err),
         }
+    }
+
+    /// The refusal of an ordinary answer to a call in doubt. An answer in the API's format is left to the node.
+    fn refusal_by_doubt(&self, run: &Run, to: &str, option: &str) -> Option<Failure> {
+        let is_ordinary = matches!(self, Self::Answer(data) if data.get("outcome").is_none());
+        let step = run.find(to).filter(|_| is_ordinary)?;
+        if run.doubt(step).is_none() && !run.has_ended_in_doubt(step) {
+            return None;
+        }
+        let commands = watch::how_to_settle_call(run, step, option)?;
+        let message = format!("step {to} is in doubt, and --data does not settle it\n{commands}");
+        // The exit codes are those of the node's own refusals.
+        Some(match run.doubt(step) {
+            Some(_) => Failure::usage(message),
+            None => Failure::failed(message),
+        })
     }
 
     /// The address of the only step that waits for a message like this one.

@@ -167,7 +167,8 @@ impl Run {
         let (run, address) = (call.run, &call.step);
         let message = format!(
             "the call was not made, since an earlier turn's call {address} had the same arguments and is in doubt; \
-             settle it first, with `crane runs answer {run} {address}`"
+             settle it first, with `crane runs answer {run} {address} --assume JSON` if it had its effect, or with \
+             `--fail` in place of `--assume JSON` if not"
         );
         Err(ToolError::new(ErrorKind::OutcomeUnknown, message))
     }
