@@ -4,9 +4,10 @@
 
 use std::collections::BTreeSet;
 
-use crane_core::event::Labels;
+use crane_core::event::{Labels, Sighting, Standing};
 use crane_core::run::{ChildSource, Forgotten, Inheritance, Submission};
 use crane_core::{Json, RunId, StepIndex, limits};
+use crane_store::ClusterFeature;
 use serde_json::{Map, Value};
 
 use super::Runtime;
@@ -285,6 +286,37 @@ impl Source<'_> {
         Ok(steps)
     }
 
+    /// What stands in the source's started runs and children; `None` until all nodes know what a fork does with that.
+    async fn sightings(&self) -> Result<Option<Vec<(StepIndex, Sighting)>>, SubmitError> {
+        if !self.services.confirms(ClusterFeature::Drops).await? {
+            return Ok(None);
+        }
+        let mut all = Vec::new();
+        for (step, top) in self.run.runs_to_read_for_fork() {
+            let (mut seen, mut unread) = (None::<Sighting>, vec![(top, Standing::Nothing)]);
+            let mut stands = Standing::Nothing;
+            for _ in 0..limits::OTHER_RUNS_READ {
+                let Some((id, known)) = unread.pop() else {
+                    break;
+                };
+                let run = Box::pin(self.services.load(id)).await;
+                let run = run.map_err(|error| read_to_submit(error.into()))?;
+                // For a run that was removed, go by what the run above it knows.
+                let Some((own, below)) = run.map(|run| run.as_seen()) else {
+                    stands = stands.max(known);
+                    continue;
+                };
+                seen.get_or_insert(own);
+                stands = stands.max(own.stands);
+                unread.extend(below);
+                tokio::task::yield_now().await;
+            }
+            let stands = unread.iter().map(|it| it.1).fold(stands, Ord::max);
+            all.extend(seen.map(|seen| (step, Sighting { stands, ..seen })));
+        }
+        Ok(Some(all))
+    }
+
     /// As [`Run::inheritance`], with the payloads that it needs. `bytes` counts these over all sources of a run.
     async fn inheritance(
         &mut self,
@@ -292,8 +324,11 @@ impl Source<'_> {
         items: Option<&BTreeSet<u32>>,
         bytes: &mut usize,
     ) -> Result<Inheritance, SubmitError> {
+        let seen = Box::pin(self.sightings()).await?;
         let mut inheritance = self
-            .with_payloads(bytes, |run| run.inheritance(from, items))
+            .with_payloads(bytes, |run| {
+                run.inheritance_seeing(from, items, seen.as_deref())
+            })
             .await?;
         let mut open = Vec::from_iter(inheritance.left_children().into_iter().map(|id| (id, id)));
         let mut with_effects = BTreeSet::new();

@@ -75,7 +75,7 @@ pub(crate) use journal::{JournalEvent, StoredNote};
 pub(crate) use lease::Taken;
 pub use lease::TaskLease;
 pub use model::{AddedCall, AgentCall, Purpose, Reservation, Settlement};
-pub(crate) use note::{FollowedError, Note, SkippedCalls, SourceCode};
+pub(crate) use note::{FollowedError, Note, SkippedCalls, SourceCode, SourceEffect};
 pub use proxy::{ProxySession, RequestMatch, RequestTerms, Stamp};
 #[doc(hidden)]
 pub use reconcile::RepeatOrder;

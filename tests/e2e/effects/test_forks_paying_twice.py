@@ -7,7 +7,11 @@ from kit import eventually, python_worker
 from payments import BROKEN, Bank
 
 GUARD = {"refuse_unknown_outcomes": True}
+NAMES = ["book", "trip", "book_elsewhere", "insist", "hurry"]
 WORKFLOWS = """
+import asyncio
+import contextlib
+
 import crane
 
 @crane.workflow
@@ -20,6 +24,26 @@ async def book(ctx: crane.Flow, tool: str, account: str) -> None:
 async def trip(tool: str, account: str, child: bool) -> None:
     await book.options(child=child)(tool, account)
 
+@crane.workflow
+async def book_elsewhere(tool: str) -> None:
+    await (await book.start_async(tool, "right")).result()
+
+@crane.workflow
+async def insist(tool: str, child: bool) -> None:
+    for _ in range(2):
+        with contextlib.suppress(Exception):
+            await book.options(child=child)(tool, "typo")
+
+@crane.workflow
+async def hurry(ctx: crane.Flow, tool: str, nested: bool) -> None:
+    async def attempt() -> None:
+        await (book_elsewhere(tool) if nested else (await book.start_async(tool, "right")).result())
+
+    first = asyncio.ensure_future(attempt())
+    await ctx.signal("again")
+    first.cancel()
+    await attempt()
+
 crane.serve()
 """
 inner_or_child = pytest.mark.parametrize("child", [False, True], ids=["inner", "child"])
@@ -29,7 +53,7 @@ here_or_in_child = pytest.mark.parametrize(("start", "step"), [(Bank.start, "pay
 @pytest.fixture(scope="module", autouse=True)
 def worker(node, tmp_path_factory):
     with python_worker(tmp_path_factory.mktemp("worker"), WORKFLOWS, node.url, node.variables):
-        eventually(lambda: all(node.ask("GET", f"/tools/{name}").status == 200 for name in ["book", "trip"]))
+        eventually(lambda: all(node.ask("GET", f"/tools/{name}").status == 200 for name in NAMES))
         yield
 
 
@@ -66,6 +90,42 @@ def test_a_workflow_whose_payment_was_declined_holds_nothing(node, child):
     run = fork(node, failed_trip(bank, child, error={"kind": "permanent", "message": "declined"}), "right")
     bank.end(output="paid")
     node.until(run, "completed")
+
+
+def assert_held_with_forks(bank, run):
+    """The run is held before a second payment, and so are its fork and the fork of that."""
+
+    def is_held():
+        assert not bank.poll(bank.name), "it pays again"
+        return run in [one["run_id"] for one in bank.waits("kind=diverged")]
+
+    eventually(is_held)
+    for _ in range(2):
+        run = bank.node.api("POST", f"/runs/{run}/fork", GUARD)["run_id"]
+        eventually(is_held)
+
+
+def start_loop(bank, workflow, **arguments):
+    request = {"workflow": workflow, "input": {"tool": bank.name, **arguments}, "labels": {"bank": bank.name}}
+    return bank.node.api("POST", "/runs", request)["run_id"]
+
+
+@inner_or_child
+def test_a_fork_is_held_like_its_source_after_a_workflow_has_paid_and_failed(node, child):
+    bank = Bank(node, reconcile="ask")
+    run = start_loop(bank, "insist", child=child)
+    bank.end(output="paid")
+    assert_held_with_forks(bank, run)
+
+
+@pytest.mark.parametrize("nested", [False, True], ids=["direct", "nested"])
+def test_a_fork_is_held_like_its_source_after_the_drop_of_a_started_run(node, nested):
+    bank = Bank(node, reconcile="ask")
+    run = start_loop(bank, "hurry", nested=nested)
+    bank.take()
+    eventually(lambda: any("result_run" in one["id"] for one in node.api("GET", f"/runs/{run}")["execution_log"]))
+    node.api("POST", f"/runs/{run}/signals/again", "now")
+    assert_held_with_forks(bank, run)
 
 
 def assert_running(node, run, *repeat):

@@ -16,8 +16,10 @@ use std::sync::Arc;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
+use super::Standing;
 use crate::ids::{StepIndex, ToolName};
 use crate::proxy::StoredAnswer;
+use crate::time::Timestamp;
 use crate::warning::Warning;
 use crate::workflow::{Caller, Version};
 
@@ -63,6 +65,8 @@ pub(crate) enum Note {
     SignalLeft(Arc<str>),
     /// In a fork: the code that has made the copied calls.
     CopiedFrom(Arc<SourceCode>),
+    /// In a fork: what stands inside calls that the source's function has made.
+    SourceEffects(Vec<SourceEffect>),
     /// The function expects the results of this step or tool to fit this JSON Schema.
     Returns { target: Arc<str>, schema: Value },
     /// A caller went on after this error of a provider.
@@ -88,6 +92,21 @@ pub(crate) struct SourceCode {
     pub(crate) version: Arc<str>,
     /// The targets of its local calls that the fork has not kept. If the fork makes them again, they are nothing new.
     pub(crate) redone: BTreeSet<ToolName>,
+}
+
+/// What stood inside a call of a fork's source when the fork was made. It is stored in a note as it stands here.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+pub(crate) struct SourceEffect {
+    /// The id of the call.
+    pub(crate) call: Arc<str>,
+    /// What stood inside it, or in the run that it has started.
+    pub(crate) stands: Standing,
+    /// Whether it has given its caller no result.
+    pub(crate) is_unfinished: bool,
+    /// When it ended, or the run that it has started.
+    pub(crate) ended_at: Option<Timestamp>,
+    /// Whether it has held the function.
+    pub(crate) has_held: bool,
 }
 
 /// The warnings about the calls that a cancel would skip. It is stored in a note as it stands here.

@@ -34,3 +34,5 @@ pub const REPLAY_ID_MEMBERS: usize = 16;
 pub const REPLAY_ID_BYTES: usize = 256;
 /// Runs, with all children, that the record of one case covers.
 pub const REPLAY_RECORD_RUNS: usize = 10_000;
+/// How many calls of its source one note of a fork describes.
+pub(crate) const SOURCE_EFFECTS_PER_NOTE: usize = 256;

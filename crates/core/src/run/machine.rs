@@ -37,6 +37,7 @@ pub(super) mod rest;
 pub(super) mod round;
 pub mod sequence_check;
 mod skip_timer;
+mod source_effects;
 pub(super) mod spending;
 mod start;
 mod turn;

@@ -5,14 +5,15 @@
 //! outer step, an agent, a plan, a child run or a started run, and however deep the payment lies.
 //!
 //! The answer has two parts. The calls of this run are found by a walk through its steps. The calls of a child run or
-//! a started run are in another journal, and `other_runs.rs` says what this run knows of them.
+//! a started run are in another journal, and `other_runs.rs` says what this run knows of them. A fork
+//! also counts what stood inside the same call of its source, which the results that it keeps do not show.
 
 use std::cmp::Reverse;
 use std::collections::BTreeSet;
 
 use super::guard::Safeguard;
 use crate::cause::ErrorCause;
-use crate::event::Standing;
+use crate::event::{SourceEffect, Standing};
 use crate::ids::{PartIndex, RunId, StepIndex};
 use crate::run::Run;
 use crate::tool::{ErrorKind, ToolError};
@@ -60,11 +61,12 @@ impl Run {
         let mut contents = self.walk(self.steps_directly_inside(step).collect());
         let own = self.other_run(step).map(|run| (step, run));
         contents.other_runs.extend(own);
+        contents.call = contents.call.max(self.standing_in_source(step));
         contents
     }
 
     /// Walks through the whole run.
-    pub(super) fn contents_of_run(&self) -> Contents {
+    pub(in crate::run) fn contents_of_run(&self) -> Contents {
         self.walk(self.steps_in_part(PartIndex(0)).collect())
     }
 
@@ -80,6 +82,7 @@ impl Run {
             }
             let own = Some((self.standing_of_call(step), step));
             contents.call = (contents.call).max(own.filter(|it| it.0 > Standing::Nothing));
+            contents.call = contents.call.max(self.standing_in_source(step));
             contents.has_doubt |= self.is_once_and_in_doubt(step);
             let other = self.other_run(step).map(|run| (step, run));
             contents.other_runs.extend(other);
@@ -89,6 +92,19 @@ impl Run {
             .other_runs
             .sort_unstable_by_key(|(step, _)| Reverse(*step));
         contents
+    }
+
+    /// In a fork: what it knows of the same call in its source.
+    pub(in crate::run) fn source_effect(&self, step: StepIndex) -> Option<&SourceEffect> {
+        self.facts.memory.as_ref()?;
+        let id = &self.recorded_call(step)?.id;
+        self.record_around(step)?.unfinished.in_source(id)
+    }
+
+    /// In a fork: what stood inside the same call of its source. A started run is left out, since it can be read.
+    fn standing_in_source(&self, step: StepIndex) -> Option<(Standing, StepIndex)> {
+        let stands = self.source_effect(step)?.stands;
+        (stands > Standing::Nothing && self.started_run(step).is_none()).then_some((stands, step))
     }
 
     /// How protected a call is, if it stands.

@@ -59,7 +59,8 @@ impl Run {
             None if child.is_some_and(|child| !child.end.is_done && child.end.has_acted()) => {
                 Standing::AtMostOnce
             }
-            None => Standing::Nothing,
+            None => (self.source_effect(step).filter(|_| child.is_none()))
+                .map_or(Standing::Nothing, |it| it.stands),
         }
     }
 

@@ -21,12 +21,14 @@ use std::sync::Arc;
 use serde_json::json;
 
 use super::Done;
+use super::source::Selection;
 use crate::event::{
     CallKind, Event, Guard, Note, RecordedCall, Remembered, RememberedCall, RequestTerms,
     SourceCode,
 };
 use crate::ids::{Attempt, Seq, StepIndex, ToolName};
 use crate::json::Json;
+use crate::limits::SOURCE_EFFECTS_PER_NOTE;
 use crate::run::machine::context::Context;
 use crate::run::state::equal_calls::Follows;
 use crate::run::state::workflows::{Changes, DrawnValue, Stage, Workflow};
@@ -124,13 +126,14 @@ impl Run {
     }
 
     /// In the source: the record of a workflow, ordered by when its calls ended. It has the calls in `kept`, and the
-    /// values that were recorded up to the event `cut`.
+    /// values that were recorded before the selection cuts them off.
     pub(super) fn inherited_record(
         &self,
         workflow: StepIndex,
         kept: &BTreeSet<StepIndex>,
-        cut: Option<Seq>,
+        selection: &Selection,
     ) -> Vec<Inherited> {
+        let cut = selection.cuts.get(&workflow).copied();
         // If an enclosing agent began anew after undos, its old steps remain in the run, but no address leads to them.
         // Their records are obsolete.
         let is_attached = self
@@ -152,7 +155,9 @@ impl Run {
         let all = BTreeMap::from_iter(
             calls.chain(values.map(|drawn| (drawn.seq, self.inherited_value(drawn)))),
         );
-        let mut all = Vec::from_iter(all.into_values());
+        // The fold reads these notes when a copied call ends, so they come first.
+        let effects = self.inherited_effects(record, selection).into_iter();
+        let mut all = Vec::from_iter(effects.chain(all.into_values()));
         let copied = record.calls.keys().filter(|step| kept.contains(step));
         all.extend(copied.filter_map(|step| self.inherited_return(*step)));
         all.extend(self.inherited_code(record, kept));
@@ -161,6 +166,19 @@ impl Run {
             first.call.key = Some(key);
         }
         all
+    }
+
+    /// In the source: the notes that say what stands inside the calls of a record.
+    fn inherited_effects(&self, record: &Workflow, selection: &Selection) -> Vec<Inherited> {
+        if !selection.has_effects {
+            return Vec::new();
+        }
+        let effects = self.effects_for_fork(record, |step| selection.forgotten.contains(&step));
+        let note = |some: &[_]| self.inherited_note(&Note::SourceEffects(some.to_vec()), self.seq);
+        effects
+            .chunks(SOURCE_EFFECTS_PER_NOTE)
+            .filter_map(note)
+            .collect()
     }
 
     /// In the source: the note that goes with a wait whose signal has gone back. The wait itself is copied like any

@@ -10,10 +10,11 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use super::from::Forgotten;
 use super::{Done, Inheritance};
-use crate::event::Remembered;
+use crate::event::{Remembered, Sighting};
 use crate::ids::{Seq, StepIndex};
 use crate::json::Json;
 use crate::plan::Repeat;
+use crate::run::effects::fold_other_run_seen;
 use crate::run::{Run, StepStatus};
 
 /// The steps of a source that a fork does not copy as they are.
@@ -29,7 +30,9 @@ pub(super) struct Selection {
     /// The steps that are forgotten in the child run of a step.
     in_children: BTreeMap<StepIndex, Vec<String>>,
     /// For each workflow, the last event of its record that is copied.
-    cuts: BTreeMap<StepIndex, Seq>,
+    pub(super) cuts: BTreeMap<StepIndex, Seq>,
+    /// Whether the records say what stands inside their calls.
+    pub(super) has_effects: bool,
 }
 
 impl Run {
@@ -54,6 +57,24 @@ impl Run {
         from: &[Forgotten],
         items: Option<&BTreeSet<u32>>,
     ) -> Result<Inheritance, Vec<Json>> {
+        self.inheritance_seeing(from, items, None)
+    }
+
+    /// As [`Run::inheritance`]. With `seen`, which is what was read of [`Run::runs_to_read_for_fork`], the fork also
+    /// learns what stands inside the calls of functions. A node of an earlier release would ignore that.
+    ///
+    /// # Errors
+    /// The references whose payloads it needs first.
+    #[doc(hidden)]
+    pub fn inheritance_seeing(
+        &mut self,
+        from: &[Forgotten],
+        items: Option<&BTreeSet<u32>>,
+        seen: Option<&[(StepIndex, Sighting)]>,
+    ) -> Result<Inheritance, Vec<Json>> {
+        for (step, sighting) in seen.into_iter().flatten() {
+            fold_other_run_seen(self, *step, *sighting);
+        }
         let mut in_children: BTreeMap<StepIndex, Vec<String>> = BTreeMap::new();
         for Forgotten { step, inside } in from {
             in_children.entry(*step).or_default().extend(inside.clone());
@@ -76,6 +97,7 @@ impl Run {
             repeated: self.around_decisions(),
             in_children,
             cuts,
+            has_effects: seen.is_some(),
         };
         let left = self.left_calls(&selection);
         let inheritance = self.inherit(&selection, items)?;
@@ -97,7 +119,7 @@ impl Run {
             changed,
             repeated,
             in_children,
-            cuts,
+            ..
         } = selection;
         let (mut steps, mut missing, mut copied_whole) = (Vec::new(), Vec::new(), BTreeSet::new());
         // A call of which only the child run is remembered is made again, so it stays out of its record.
@@ -132,8 +154,7 @@ impl Run {
         }
         let mut records = Vec::new();
         for workflow in workflows {
-            let cut = cuts.get(&workflow).copied();
-            records.extend(self.inherited_record(workflow, &recorded, cut));
+            records.extend(self.inherited_record(workflow, &recorded, selection));
             missing.extend(self.take_missing());
         }
         let thread = self.thread_record();

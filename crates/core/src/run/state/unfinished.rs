@@ -2,9 +2,10 @@
 //! failed. `run/workflow/fold/unfinished.rs` fills it, and `run/workflow/guard/inside.rs` reads it.
 
 use std::collections::{BTreeMap, HashMap};
+use std::sync::Arc;
 
 use super::equal_calls::Likeness;
-use crate::event::Standing;
+use crate::event::{SourceEffect, Standing};
 use crate::ids::{RunId, Seq, StepIndex};
 use crate::limits;
 use crate::run::effects::Contents;
@@ -20,6 +21,10 @@ pub(in crate::run) struct UnfinishedCalls {
     starts: HashMap<RunId, StepIndex>,
     /// For each such call, the latest wait for its run's result that has ended or was dropped.
     waits: HashMap<StepIndex, StepIndex>,
+    /// In a fork: what stood inside the calls of its source, by their ids.
+    of_source: BTreeMap<Arc<str>, SourceEffect>,
+    /// The ids of those among them that have given no result, and in which a call with `reconcile` stands.
+    obstacles_of_source: HashMap<Likeness, Vec<Arc<str>>>,
 }
 
 /// A call that was dropped or has failed, or the start of a run whose result was not read.
@@ -33,7 +38,7 @@ pub(in crate::run) struct Unfinished {
 
 impl UnfinishedCalls {
     pub(in crate::run) fn is_empty(&self) -> bool {
-        self.by_likeness.is_empty() && self.latest_starts.is_empty()
+        self.by_likeness.is_empty() && self.latest_starts.is_empty() && self.of_source.is_empty()
     }
 
     /// Enters a call with this likeness, inside which `stands` stood at the event `seq`.
@@ -54,6 +59,42 @@ impl UnfinishedCalls {
     /// Notes that the wait for the run of a start has ended or was dropped.
     pub(in crate::run) fn add_wait(&mut self, start: StepIndex, wait: StepIndex) {
         self.waits.insert(start, wait);
+    }
+
+    pub(in crate::run) fn add_of_source(&mut self, effects: Vec<SourceEffect>) {
+        for effect in effects {
+            let has_no_result = effect.is_unfinished || effect.ended_at.is_none();
+            if has_no_result
+                && effect.stands == Standing::Reconcile
+                && let Some(likeness) = Likeness::of(&effect.call)
+            {
+                let equals = self.obstacles_of_source.entry(likeness).or_default();
+                equals.push(effect.call.clone());
+            }
+            self.of_source.insert(effect.call.clone(), effect);
+        }
+    }
+
+    /// What a fork knows of its source's call with this id.
+    pub(in crate::run) fn in_source(&self, id: &str) -> Option<&SourceEffect> {
+        self.of_source.get(id)
+    }
+
+    pub(in crate::run) fn all_of_source(&self) -> impl Iterator<Item = &SourceEffect> {
+        self.of_source.values()
+    }
+
+    /// The ids of the source's latest calls with this likeness that would hold an equal one.
+    pub(in crate::run) fn obstacles_in_source(
+        &self,
+        likeness: Likeness,
+    ) -> impl Iterator<Item = &Arc<str>> {
+        let all = self
+            .obstacles_of_source
+            .get(&likeness)
+            .into_iter()
+            .flatten();
+        all.rev().take(limits::EQUAL_CALLS)
     }
 
     pub(in crate::run) fn start_of(&self, run: RunId) -> Option<StepIndex> {

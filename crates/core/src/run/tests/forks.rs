@@ -24,7 +24,7 @@ impl Bench {
             .collect();
         loop {
             match source
-                .inheritance(&from, items)
+                .inheritance_seeing(&from, items, Some(&[]))
                 .map_err(|missing| self.store.load(&missing))
             {
                 Ok(found) => return found,

@@ -1,6 +1,6 @@
 //! Enters the calls that were dropped or have failed into the index in which a later equal call finds them.
 
-use crate::event::{CallKind, Standing};
+use crate::event::{CallKind, SourceEffect, Standing};
 use crate::ids::{RunId, StepIndex};
 use crate::model::AGENT;
 use crate::run::state::unfinished::Unfinished;
@@ -21,12 +21,19 @@ impl Run {
 
     /// Whether a call was dropped or has failed, so that its caller has no result. That stays so if a retry has reopened
     /// the call, until the function sends it again: a replay may give it up before that.
-    pub(in crate::run::workflow) fn is_unfinished(&self, step: StepIndex) -> bool {
+    pub(in crate::run) fn is_unfinished(&self, step: StepIndex) -> bool {
         self.is_left_unread(step)
             || self
                 .call_state(step)
                 .is_some_and(|it| it.stage == Stage::Dormant)
             || self.status_of(step) == Some(StepStatus::Failed)
+            || self.kept_effect(step).is_some_and(|it| it.is_unfinished)
+    }
+
+    /// In a fork: what it knows of a call whose outcome it has taken from its source.
+    pub(in crate::run::workflow) fn kept_effect(&self, step: StepIndex) -> Option<&SourceEffect> {
+        let effect = self.source_effect(step)?;
+        self.call_state(step)?.is_kept.then_some(effect)
     }
 
     /// Whether an at-most-once call may stand in a completed call with calls of its own, or in a run whose result has
@@ -45,7 +52,7 @@ impl Run {
     }
 
     /// Whether the step is a function's call of a workflow, an agent or a plan, or a local call that has made calls.
-    fn has_calls_of_its_own(&self, step: StepIndex) -> bool {
+    pub(in crate::run) fn has_calls_of_its_own(&self, step: StepIndex) -> bool {
         self.recorded_call(step).is_some_and(|call| {
             matches!(call.kind, CallKind::Workflow | CallKind::Plan)
                 || call.kind == CallKind::Tool && call.target.as_str() == AGENT
@@ -58,7 +65,9 @@ impl Run {
         let likeness = self.likeness(start)?;
         let index = &mut self.record_mut(workflow)?.unfinished;
         index.add_start(likeness, start, run);
-        Some(())
+        // A fork's function may give the wait up again before it has sent it.
+        self.kept_effect(start).filter(|it| it.is_unfinished)?;
+        self.enter_unfinished(workflow, start)
     }
 
     fn track_wait_for_result(

@@ -81,6 +81,10 @@ impl Run {
                 record.versions.source = Some(source);
                 return;
             }
+            Some(Note::SourceEffects(effects)) => {
+                record.unfinished.add_of_source(effects);
+                return;
+            }
             Some(note) => {
                 self.follow_note(workflow, note, at);
                 return;
@@ -164,6 +168,7 @@ impl Run {
             | Note::Unused(_)
             | Note::SignalLeft(_)
             | Note::CopiedFrom(_)
+            | Note::SourceEffects(_)
             | Note::ErrorFollowed(_) => {}
         }
         Some(())

@@ -5,13 +5,18 @@
 //! input, the call gets an empty record, and would book a second courier. The ordinary guard cannot see this, since
 //! the old call is not in the fork's record. So the fork is held here until a person decides, or a new code version no
 //! longer makes that call.
+//!
+//! An equal call gets an empty record too. That is the second call of a loop whose first one the source has dropped: the
+//! fork has the timer's end at once, and so gives the first call up before it has sent it.
 
 use std::collections::HashSet;
 use std::sync::Arc;
 
-use crate::event::{Divergence, Guard, RecordedCall, Unmet};
+use crate::event::{CallKind, CallSite, Divergence, Guard, RecordedCall, Unmet};
 use crate::ids::StepIndex;
 use crate::run::Run;
+use crate::run::state::equal_calls::Likeness;
+use crate::run::state::workflows::{CallState, Stage, Workflow};
 use crate::run::workflow::request::Request;
 use crate::workflow::IfChanged;
 
@@ -41,15 +46,60 @@ impl Run {
             let is_alike = |old: &&RecordedCall| {
                 old.target == *target && (old.name.is_none() || label.is_none() || old.name == *label)
             };
-            // A person's `repeat` is remembered under this key, so that the next attempt is not held again.
-            let waiver: Arc<str> = format!("left {target} {}", label.as_deref().unwrap_or_default()).into();
+            let waiver = waiver(&new.site);
             (left_behind.iter().any(is_alike) && !record.holds.waived.contains(&waiver)).then(|| {
+                let likeness = Likeness::of(&new.id);
+                let is_equal = |old: &&RecordedCall| likeness.is_some() && Likeness::of(&old.id) == likeness;
+                let how = match left_behind.iter().any(is_equal) {
+                    true => "made an equal call that the fork has left out",
+                    false => "called it with another input",
+                };
                 let reason = format!(
-                    "the function makes a new call of {target}, but the fork's source has called it with another \
-                     input, and has completed an at-most-once call in it; \"repeat\" may make that call again"
+                    "the function makes a new call of {target}, but the fork's source has {how}, and has completed \
+                     an at-most-once call in it; \"repeat\" may make that call again"
                 );
                 new.held_without(Unmet::Missed(waiver), reason.into(), Vec::new())
             })
         })
     }
+}
+
+/// The reason to hold a new call if the fork has left out an equal one of its source, in which a call with `reconcile`
+/// stands. Unlike [`Run::guard_fork`], this also counts one that has not ended, or is in a started run.
+pub(super) fn hold_for_source(
+    record: &Workflow,
+    new: &Request,
+    requests: &[Option<Request>],
+) -> Option<Divergence> {
+    let known = &record.unfinished;
+    let is_left_out = |id: &Arc<str>| {
+        let is_withdrawn =
+            |(_, call): (_, &CallState)| call.stage == Stage::Dormant && !call.is_lifted();
+        record.find(id).is_none_or(is_withdrawn)
+            && !requests.iter().flatten().any(|it| it.id == *id)
+    };
+    let is_held = new.kind != CallKind::Step
+        && known.in_source(&new.id).is_none()
+        && known
+            .obstacles_in_source(Likeness::of(&new.id)?)
+            .any(is_left_out);
+    let waiver = is_held
+        .then(|| waiver(&new.site))
+        .filter(|it| !record.holds.waived.contains(it))?;
+    let reason = format!(
+        "the function makes a new call of {}, but the fork's source has made an equal call that the fork has left \
+         out, and a call with reconcile stands in it; \"repeat\" may make that call again",
+        new.site.target
+    );
+    Some(new.held_without(Unmet::Missed(waiver), reason.into(), Vec::new()))
+}
+
+/// The key under which a person's `repeat` is remembered, so that the next attempt is not held again.
+fn waiver(site: &CallSite) -> Arc<str> {
+    format!(
+        "left {} {}",
+        site.target,
+        site.name.as_deref().unwrap_or_default()
+    )
+    .into()
 }

@@ -8,6 +8,7 @@
 
 use std::collections::{BTreeMap, HashSet};
 
+use super::forks::hold_for_source;
 use crate::event::{Divergence, Standing};
 use crate::ids::StepIndex;
 use crate::limits;
@@ -29,6 +30,14 @@ struct Obstacle {
     /// The call that stands inside it, or the step of the other run in which one does.
     inside: StepIndex,
     ruling: Ruling,
+}
+
+/// How an earlier call has ended, as far as an equal one has to know.
+pub(in crate::run) struct CallEnd {
+    /// Whether it has given its caller no result.
+    pub(in crate::run) is_unfinished: bool,
+    pub(in crate::run) ended_at: Option<Timestamp>,
+    pub(in crate::run) has_held: bool,
 }
 
 /// What follows for the new calls of an entry.
@@ -83,7 +92,8 @@ impl Run {
             };
             let obstacles = self.obstacles(record, new, likeness, now);
             let ruled = |ruling| obstacles.iter().filter(move |it| it.ruling == ruling);
-            rulings.hold = self.hold_for(new, &Vec::from_iter(ruled(Ruling::Ask)));
+            rulings.hold = (self.hold_for(new, &Vec::from_iter(ruled(Ruling::Ask))))
+                .or_else(|| hold_for_source(record, new, requests));
             if rulings.hold.is_some() {
                 break;
             }
@@ -138,7 +148,11 @@ impl Run {
         now: Timestamp,
     ) -> Vec<Obstacle> {
         let obstacle = |(call, contents): (StepIndex, Contents)| {
-            let is_waived = !record.calls.get(&call)?.counts_against(&new.site);
+            // A fork's source that has made the new call has got past its own unfinished ones.
+            let is_passed = record.unfinished.in_source(&new.id).is_some()
+                && (self.source_effect(call))
+                    .is_some_and(|it| it.is_unfinished && it.stands > Standing::Nothing);
+            let is_waived = is_passed || !record.calls.get(&call)?.counts_against(&new.site);
             // For an outer step with a safeguard of its own, `equal_calls.rs` decides. The new call may join that one.
             let is_guarded = self.is_outer_step(call)
                 && self.minds_equal_calls(call)
@@ -170,25 +184,40 @@ impl Run {
         self.is_local(call) && self.started_run(call).is_none()
     }
 
-    /// Whether a call was dropped and still runs, or has ended within the last hour by a drop or an error. For a start,
-    /// this is about its run, which counts as dropped when the function has stopped waiting for its result.
+    /// Whether a call was dropped and still runs, or has ended within the last hour by a drop or an error.
     fn is_recently_unfinished(&self, record: &Workflow, call: StepIndex, now: Timestamp) -> bool {
-        let (is_unfinished, ended_at) = match (self.started_run(call), self.sighting(call)) {
-            (None, _) => {
-                let ended_at = self.step(call).and_then(|state| state.completed_at);
-                (self.is_unfinished(call), ended_at)
-            }
-            (Some(_), Some(seen)) => {
-                let wait = record.unfinished.wait_for(call);
-                let is_given_up = wait.is_some_and(|wait| self.is_unfinished(wait));
-                (seen.failed || is_given_up, seen.ended_at)
-            }
-            (Some(_), None) => (false, None),
-        };
+        let end = self.end_of_call(record, call);
+        let is_recent = (end.ended_at).is_none_or(|at| now.since(at) <= limits::RECENT_EFFECT);
         // Once it has held the function, it counts until a person lets the new call pass, however long that takes.
+        end.is_unfinished && (is_recent || end.has_held)
+    }
+
+    /// For a start, this is about its run, which counts as dropped when the function has stopped waiting for its result.
+    pub(in crate::run) fn end_of_call(&self, record: &Workflow, call: StepIndex) -> CallEnd {
+        let (kept, seen) = (self.kept_effect(call), self.sighting(call));
+        let (is_unfinished, ended_at) = if self.started_run(call).is_some() {
+            let wait = record.unfinished.wait_for(call);
+            // Once a fork has waited itself, it no longer matters what its source did.
+            let in_source =
+                kept.is_some_and(|it| it.is_unfinished) && wait.is_none_or(|it| self.is_kept(it));
+            let is_given_up = in_source || wait.is_some_and(|it| self.is_unfinished(it));
+            (
+                is_given_up || seen.is_some_and(|it| it.failed),
+                seen.map_or_else(|| kept?.ended_at, |it| it.ended_at),
+            )
+        } else {
+            let own = || self.step(call)?.completed_at;
+            (
+                self.is_unfinished(call),
+                kept.map_or_else(own, |it| it.ended_at),
+            )
+        };
         let has_held = (record.holds.last.as_ref()).is_some_and(|it| it.replaced.contains(&call));
-        let is_recent = ended_at.is_none_or(|at| now.since(at) <= limits::RECENT_EFFECT);
-        is_unfinished && (is_recent || has_held)
+        CallEnd {
+            is_unfinished,
+            ended_at,
+            has_held: has_held || kept.is_some_and(|it| it.has_held),
+        }
     }
 
     /// The hold of a new call, if there are any obstacles. One answer of a person is about all of them.
@@ -235,6 +264,7 @@ impl Run {
     fn where_it_stands(&self, obstacle: &Obstacle) -> String {
         match self.other_run(obstacle.inside) {
             Some(run) => format!("its run {run}"),
+            None if obstacle.inside == obstacle.call => "it, made by the fork's source".to_owned(),
             None => format!("it ({})", self.name_of(obstacle.inside)),
         }
     }

@@ -1,5 +1,7 @@
 //! What stands inside a call: it turns a timeout into an unknown outcome, and holds an equal call or warns of it.
 
+mod forks;
+
 use super::children::Chain;
 use super::*;
 use crate::event::{Sighting, Standing};
