@@ -249,11 +249,10 @@ fn warns_of_a_retry_when_an_at_most_once_step_failed() {
             format!("steps: [{{id: pay, tool: fail, input: {{kind: transient}}, {rule}}}]")
         };
         home.file("p.yaml", plan("delivery: at_most_once"));
-        assert_notes(
-            &home.crane("run p.yaml"),
-            1,
-            "at_most_once steps: pay. Check first",
-        );
+        let failed = home.crane("run p.yaml");
+        assert_notes(&failed, 1, "warning: step pay is in doubt; find out");
+        assert_notes(&failed, 1, " pay --assume JSON");
+        assert_notes(&failed, 1, "Settle the calls in doubt before you go on");
         let both = home.crane("runs retry last --assume pay=1 --repeat pay");
         assert_notes(&both, 2, "both --assume and --repeat");
         assert_eq!(home.crane("runs retry last --assume pay=1").code, Some(0));
