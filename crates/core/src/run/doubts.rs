@@ -51,6 +51,7 @@
 //! | [`enclosing`] | what a doubt means for the steps and runs around its call |
 //! | [`ended`] | calls that have ended in doubt, and a person's answer about one |
 //! | [`late_look_up`] | the look-ups of such calls |
+//! | [`relapse`] | such a call that a retry was to repeat, and has not |
 //! | [`records`] | what is stored beside a run about them, and how it gets into the run |
 //! | [`unknown`] | calls that have *ended* without an answer, and a person's check of them |
 //! | [`effects`] | at-most-once calls that have had, or may have had, their effect |
@@ -70,6 +71,7 @@ mod pauses;
 mod pending;
 mod raise;
 mod records;
+mod relapse;
 mod repeat;
 mod settle;
 mod state;

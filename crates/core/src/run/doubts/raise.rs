@@ -15,7 +15,7 @@ use std::collections::BTreeSet;
 use serde_json::Value;
 
 use super::state::{Doubt, set_deadline};
-use super::{assume, enclosing, late_look_up};
+use super::{assume, enclosing, late_look_up, relapse};
 use crate::event::{AddedEvent, Event, Fact, Reconcile};
 use crate::ids::StepIndex;
 use crate::retry::RetryPolicy;
@@ -43,6 +43,7 @@ pub(in crate::run) fn intercept_failures(run: &Run, cx: &mut Context<'_>) {
     assume::accept_before_ends(run, cx);
     replace_failures(run, cx);
     enclosing::mark_timeouts_as_unknown(run, cx);
+    relapse::cancel_unrepeated(run, cx);
     if run.live.may_outlive {
         late_look_up::mark_outliving(run, cx);
     }

@@ -161,6 +161,27 @@ fn a_retry_keeps_a_call_that_was_done_and_makes_one_that_was_not() {
 }
 
 #[test]
+fn a_call_that_a_retry_was_to_repeat_and_has_not_is_still_in_doubt() {
+    let ends: [fn(&mut Flow); 2] = [|flow| _ = flow.raise(), Flow::cancel_all];
+    for end in ends {
+        for (data, undos) in [
+            (assume(json!(7)), &[REFUND, RELEASE][..]),
+            (fail(), &[RELEASE]),
+        ] {
+            let mut flow = cancelled("look_up");
+            flow.turn([retry(json!({"repeat": [PAY]}))]);
+            end(&mut flow);
+            assert_eq!(flow.doubts(), [PAY]);
+            assert!(flow.bench.run.status().is_ended() && flow.bench.run.keeps_undos_back());
+            flow.bench.run = flow.bench.replayed();
+            assert_eq!(flow.bench.run.unknown_outcomes().count(), 1);
+            flow.settle_late(PAY, data);
+            assert_eq!(flow.undo_all(), undos);
+        }
+    }
+}
+
+#[test]
 fn every_ended_doubt_can_be_marked_and_only_an_unanswered_one_outlasts_retention() {
     for (kind, is_kept) in [("timeout", true), ("transient", false)] {
         let mut flow = failed_by(kind);
