@@ -92,7 +92,7 @@ impl Program {
                 json!({ "reconcile": "look_up", "timeout": format!("{}ms", bank::TIMEOUT) })
             }
             Self::Payer { .. } if name == "cheque" => json!({ "idempotent": false }),
-            Self::Biller { .. } if name == "refund" => json!({ "idempotent": false }),
+            Self::Biller { .. } if name == "credit" => json!({ "idempotent": false }),
             Self::Payer { .. }
             | Self::Biller { .. }
             | Self::Workflow { thread: None, .. }

@@ -125,10 +125,20 @@ impl Attempt {
             .clone()
             .find(|entry| is_own(entry) && entry.record.event.name() == "step_started");
         let start = start.unwrap_or(end);
-        // A local call runs in the worker that runs the workflow's function.
+        // A local call runs in the worker that runs the function of its own workflow.
         let is_local = journal.run.executor(step).is_inline();
+        let steps = (0..step.position()).map(StepIndex::from_position);
+        let address = |step| journal.run.address(step).expect("the run has it");
+        let around = steps.filter(|it| {
+            let start = format!("{}.", address(*it));
+            address(step).as_str().starts_with(&start)
+        });
+        let code = around.rev().find_map(|it| journal.run.code_of(it));
+        let is_of_function = |entry: &Entry| entry.record.step.map(|(step, _)| step) == code;
         let worker = earlier.find_map(|entry| match &entry.record.event {
-            Event::StepTaken { worker, .. } if is_local || is_own(entry) => {
+            Event::StepTaken { worker, .. }
+                if is_local && is_of_function(entry) || is_own(entry) =>
+            {
                 worker.as_ref()?[1..].parse().ok()
             }
             _ => None,

@@ -125,10 +125,12 @@ pub(crate) fn items(list: &Value) -> &[Value] {
     list.as_array().map_or(&[], Vec::as_slice)
 }
 
+#[track_caller]
 pub(crate) fn text(value: &Value) -> &str {
+    let place = std::panic::Location::caller();
     value
         .as_str()
-        .unwrap_or_else(|| fail!("", "{value} is not a string"))
+        .unwrap_or_else(|| fail!("", "{value} is not a string, in {place}"))
 }
 
 pub(crate) fn run_id(object: &Value) -> RunId {

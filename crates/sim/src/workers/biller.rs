@@ -1,4 +1,4 @@
-//! The worker's side of [bills]: the body of the step `pay`, its look-up, and the tool `refund`.
+//! The worker's side of [bills]: the body of the step `pay`, its look-up, and the tool `credit`, which refunds.
 
 use crane_core::RunId;
 use crane_core::run::Safeguard;

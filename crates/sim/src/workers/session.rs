@@ -104,7 +104,7 @@ impl Worker {
         if let Program::Payer { names, .. } | Program::Biller { names, .. } = self.program {
             let looking = names
                 .iter()
-                .filter(|name| !["cheque", "refund"].contains(name));
+                .filter(|name| !["cheque", "credit"].contains(name));
             let look_ups = looking.map(|name| format!("reconcile:{name}"));
             body["tools"] = names
                 .iter()

@@ -16,7 +16,7 @@ use crate::workers::{End, Program, Racer, Sdk};
 use crate::world::{below, now, one_in, pick, setup, sleep};
 
 const PROGRAM: Program = Program::Biller {
-    names: &["billing", "checkout", "refund"],
+    names: &["billing", "checkout", "credit"],
     function: |racer| Box::pin(function(racer)),
 };
 
@@ -124,7 +124,7 @@ fn payment(racer: &Racer, input: &Value, turn: u64) -> Value {
     };
     options["timeout"] = json!(format!("{}ms", bank::TIMEOUT));
     if input["undoes"] == true {
-        options["undo"] = json!({ "tool": "refund", "input": {}, "with": ["key"] });
+        options["undo"] = json!({ "tool": "credit", "input": {}, "with": ["key"] });
     }
     // A call that waits for its approval can outlast a deployment.
     if input["approves"] == true {

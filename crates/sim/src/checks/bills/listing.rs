@@ -20,6 +20,14 @@ use crate::world::{Global, ensure};
 /// The attempts about which a look-up or a person has given an answer.
 static ANSWERED: Global<BTreeSet<Try>> = Global::new();
 
+/// The runs whose undos a person has ordered.
+static UNDO_ORDERED: Global<BTreeSet<RunId>> = Global::new();
+
+/// Records that an order to undo this run, and so its children, is on its way.
+pub(crate) fn note_undo_order(run: RunId) {
+    UNDO_ORDERED.with(|ordered| ordered.insert(run));
+}
+
 /// Records that an answer about this attempt is on its way.
 pub(crate) fn note_answer(of: &Try) {
     ANSWERED.with(|answered| answered.insert(of.clone()));
@@ -74,6 +82,11 @@ fn without_result(journal: &Journal, step: StepIndex) -> Option<Try> {
     let is_told = latest.any(|entry| match &entry.record.event {
         Event::StepFailed { error, .. } | Event::StepAttemptFailed { error, .. } => {
             error.had_no_effect()
+        }
+        // An order to undo takes what its own look-up finds. No other found result settles a call after its end.
+        event if event.name() == "call_settled_late" => {
+            let top = run.parent().map_or(run.id, |order| order.parent);
+            UNDO_ORDERED.with(|ordered| ordered.contains(&top))
         }
         event => ["step_completed", "step_undoing", "call_repeated"].contains(&event.name()),
     });

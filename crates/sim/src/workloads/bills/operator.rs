@@ -117,6 +117,7 @@ async fn fork(run: RunId, key: &str) {
 }
 
 async fn undo(run: RunId) {
+    listing::note_undo_order(run);
     let anyway = one_in(3);
     let body = json!({ "anyway": anyway, "refuse_unknown_outcomes": one_in(3) });
     let orders = Vec::from_iter(anyway.then_some(Order::UndoAll(run)));
