@@ -5,6 +5,7 @@ tests/e2e/rewinds ends them too, after it has copied that store into PostgreSQL.
 """
 
 from pathlib import Path
+from typing import Any
 
 from compatibility import store_payments
 from kit import eventually
@@ -15,6 +16,7 @@ VERSION = {"CRANE_CODE_VERSION": "v1"}
 AGES = ("first", "second")
 FACTS = {
     "forked": "repeats_foreseen",
+    "insisted": "source_effects",
     "waiting turn": "earlier_turns_named",
     "resent child": "undo_above",
     "quoted": "reference_read",
@@ -45,6 +47,7 @@ def continue_runs(desk: Desk) -> None:
     """Needs a worker with the application."""
     for age in AGES:
         _start_fork(desk, age)
+        _hold_fork(desk, age)
         _end_children(desk, age)
         _end_tool_calls(desk, age)
 
@@ -55,6 +58,21 @@ def _start_fork(desk: Desk, age: str) -> None:
     for name in (f"{age} ahead", f"{age} forked"):
         desk.act(name, "signals/go", False)
     assert desk.outcome(f"{age} forked") == ("not charged", ["repeated_effect"])
+
+
+def _hold_fork(desk: Desk, age: str) -> None:
+    """The fork has kept the error of a call. Only its note says that the source has paid inside that call."""
+    name = f"{age} insisted"
+    path = desk.path(name)
+    desk.act(name, "signals/go")
+    run = eventually(lambda: desk.api(path), holds=lambda run: run["completed_at"] or _is_held(run))
+    assert _is_held(run), f"{name} has paid again"
+    desk.answer(name, "diverged", "fail")
+    assert desk.outcome(name) == ("not booked", [])
+
+
+def _is_held(run: Any) -> bool:
+    return (run.get("waiting_for") or {}).get("kind") == "diverged"
 
 
 def _end_children(desk: Desk, age: str) -> None:

@@ -1,6 +1,7 @@
 """The workflows of tests/stores/repeats.tar.gz, in two code versions. Do not edit them: the open runs replay this.
 
-Each payment is printed, and the bank loses every answer. Only `v2` makes the call of `grant` at most once.
+Each payment is printed, and the bank loses every answer except that to `deposit`. Only `v2` makes the call of `grant`
+at most once.
 """
 
 import asyncio
@@ -26,6 +27,11 @@ def charge(name: str) -> str:
 @crane.step(reconcile="ask")
 def wire(name: str) -> str:
     return send_money(name)
+
+
+@crane.step(reconcile="ask")
+def deposit(name: str) -> None:
+    os.write(1, f"paid {name}\n".encode())
 
 
 @crane.step
@@ -82,6 +88,27 @@ async def quoting(ctx: crane.Flow, name: str) -> None:
         await ctx.signal("go")
         with contextlib.suppress(ConnectionError):
             await ctx.call("quote", {"name": name}, retry={"max_attempts": 1})
+
+
+@crane.workflow
+def booking(name: str) -> None:
+    deposit(name)
+    raise crane.Permanent("no room is left")
+
+
+@crane.workflow
+def insisting(ctx: crane.sync.Flow, name: str) -> None:
+    with contextlib.suppress(Exception):
+        booking(name)
+    ctx.signal("go")
+    booking(name)
+
+
+@crane.workflow
+def travelling(name: str) -> str:
+    with contextlib.suppress(Exception):
+        insisting(name)
+    return "not booked"
 
 
 crane.serve()
