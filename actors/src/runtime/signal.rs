@@ -19,7 +19,8 @@ pub(super) fn check_signal(
     fixed: &FixedArguments,
     tools: &ToolSet,
 ) -> Vec<Finding> {
-    if run.doubted_by(signal).is_some() {
+    // An answer about a call's outcome need not fit the approval that the call has once had.
+    if run.doubted_by(signal).is_some() || run.ended_call_of(signal).is_some() {
         return Vec::new();
     }
     // The run itself refuses a signal that nothing waits for, that may not end the wait, or that comes too late.
