@@ -145,7 +145,9 @@ impl Sweeper {
                 .filter(|state| state.attempt == task.id.attempt);
             let is_open = state.is_some_and(|state| state.status == StepStatus::Running)
                 || run.look_up(task.id.step) == Some(task.id.attempt);
-            task.term.is_over() || !is_open
+            // No journal knows of the look-up of a call that has ended in doubt.
+            let is_late_look_up = task.trial.is_some() && task.id.attempt.is_look_up();
+            task.term.is_over() || !(is_open || is_late_look_up)
         };
         let over: Vec<_> = queues
             .tasks_of(run.id)

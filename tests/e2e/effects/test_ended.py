@@ -106,6 +106,17 @@ def test_a_call_without_reconcile_is_settled_in_an_open_run_and_in_an_ended_one(
     assert node.until(ended, "completed")["result"] == 7
 
 
+def test_a_call_that_was_approved_is_settled_while_its_run_is_open(node):
+    bank = Bank(node, approve={"text": "Pay?"})
+    run = bank.start({**bank.step, "on_error": "continue"}, {"id": "later", "wait": "1d"})
+    eventually(lambda: bank.waits("kind=approval"))
+    node.crane("runs", "approve", run, "pay")
+    bank.end(error=BROKEN)
+    eventually(lambda: bank.waits(ALL))
+    node.crane("runs", "answer", run, "pay", "--fail")
+    assert bank.waits(ALL) == []
+
+
 def test_kept_undos_are_pending_until_the_run_is_reopened(node):
     bank = Bank(node, reconcile="ask")
     run, _ = cancelled(bank)
@@ -169,6 +180,15 @@ def test_look_ups_go_on_after_the_end_and_only_no_effect_settles(node):
     unpaid, _ = cancelled(bank)
     look_ups_find(bank, {"no_effect": "dropped"}, lambda: not bank.waits(ALL))
     assert undos(bank, unpaid) == {"pay:undo": "skipped", "booked:undo": "completed"}
+
+
+def test_a_look_up_after_the_end_outlasts_a_command_that_its_run_refuses(node):
+    bank = Bank(node, reconcile="look_up")
+    run, _ = cancelled(bank)
+    look_up = bank.take(bank.look_up)
+    assert node.ask("POST", f"/runs/{run}/retry", {}).status == 409
+    bank.end(look_up, output={"no_effect": "dropped"})
+    assert undos(bank, run) == {"pay:undo": "skipped", "booked:undo": "completed"}
 
 
 def test_a_repeat_shows_what_a_look_up_has_found_and_asks_on_a_terminal(node):
