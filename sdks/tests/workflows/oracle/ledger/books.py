@@ -3,11 +3,11 @@
 A *second payment* is one that the bank makes while an earlier one of the claim stands, that is, was not refunded. Each
 is a fault unless it has an excuse of its own, which was given before it or is a warning about it.
 
-It is also a fault to refund a claim that is not paid, if its step has a look-up and no person has claimed that it is.
+It is also a fault to refund a claim that is not paid, if its step has a look-up and no person has ordered that.
 """
 
 from collections import Counter
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
 
 from workflows.oracle.ledger.excuses import AT_MOST_ONCE, Excuse, Payment, Reason, Warned, assign, is_within
@@ -69,6 +69,8 @@ class Books:
 
     def __init__(self) -> None:
         self.accounts: dict[str, Account] = {}
+        self.ordered_refunds = 0
+        """The refunds of claims that were not paid, after a person's `assume` or `anyway`."""
         self._keys: set[str] = set()
         """The references that the bank takes as idempotency keys, also from later code."""
         self._served: set[str] = set()
@@ -145,6 +147,7 @@ class Books:
             self._excuses += [Excuse(Reason.REPLACES, claim)] * bool(standing)
         elif self._may_refund[claim]:
             self._may_refund[claim] -= 1
+            self.ordered_refunds += 1
         elif set(step["safeguards"]) == {"search"}:
             self._refunds.append(Fault("a claim with a look-up is refunded, but is not paid", claim, call))
 
@@ -172,6 +175,10 @@ class Books:
         for within in {call} if is_running else {payment.claim for payment in paid}:
             self.excuse(Excuse(reason, within, is_for_new_function=True, without=guarded))
 
+    def keeps_more(self, function: str, claim: str, kept: int) -> bool:
+        """Whether a function keeps a call that has not been the reason for another one yet."""
+        return self._wanted[function, claim] < kept
+
     def lose_body(self, claim: str, call: str) -> None:
         """A worker was killed in a body, before it has told the node that this has read its reference."""
         if any(it.call == call and it.safeguard == "reference" for it in self.account(claim).standing):
@@ -189,9 +196,19 @@ class Books:
             self._written_off.add(payment)
             self.excuse(Excuse(reason, payment.claim))
 
+    def give_result_away(self, recorded: str, held: str) -> None:
+        """A person says that a recorded call was really the one that is held, so that its own claim has no call."""
+        if recorded and recorded != held and self.standing(recorded):
+            self.excuse(Excuse(Reason.KEEP_ANSWERED, recorded))
+
     def allow_refund(self, claim: str) -> None:
         """Allows one later refund of a claim that is not paid."""
         self._may_refund[claim] += 1
+
+    def undo_anyway(self, listed: Mapping[str, str]) -> None:
+        """A person orders the undos of the calls in doubt. `listed` has the claims of those that the node names."""
+        unsettled = {call: claim for claim, account in self.accounts.items() for call in account.unsettled}
+        self._may_refund.update({**unsettled, **listed}.values())
 
     def note_event(self, op: str) -> None:
         """Only tells the kinds of faults apart."""
@@ -211,7 +228,7 @@ class Books:
 
     def _wants_more(self, function: str, claim: str, kept: int) -> bool:
         """Each call that a function keeps is a reason for one more."""
-        wants_more = self._wanted[function, claim] < kept
+        wants_more = self.keeps_more(function, claim, kept)
         self._wanted[function, claim] += wants_more
         return wants_more
 
@@ -223,15 +240,15 @@ class Books:
 
     def _book(self, account: Account, payment: Payment) -> None:
         beside = tuple(account.standing)
-        if payment.safeguard == "none" and any(
-            it.call == payment.call and it.safeguard == "reference" for it in beside
-        ):
-            # A deployment has taken the key from a further attempt.
-            self.excuse(Excuse(Reason.UNPROTECTED, payment.claim))
+        own = [it.safeguard for it in beside if it.call == payment.call]
         if beside:
-            fitting = tuple(it for it in [*self._excuses, *self._unseen.values()] if it.fits(payment, beside))
-            account.seconds.append(_Second(payment, beside, fitting, account.last_event))
-        if payment.safeguard == "none":
+            fitting = [it for it in [*self._excuses, *self._unseen.values()] if it.fits(payment, beside)]
+            # The call's last attempt had no safeguard, or a deployment has taken the key from this one.
+            if own[-1:] == ["none"] or (payment.safeguard == "none" and "reference" in own):
+                fitting.append(Excuse(Reason.UNPROTECTED, payment.claim))
+            account.seconds.append(_Second(payment, beside, tuple(fitting), account.last_event))
+        if payment.safeguard == "none" and "none" not in own:
+            # Nothing keeps another call from repeating this one.
             self.excuse(Excuse(Reason.UNPROTECTED, payment.claim))
         account.last_event = ""
         account.standing.append(payment)

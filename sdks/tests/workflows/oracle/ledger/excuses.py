@@ -22,6 +22,8 @@ class Reason(Enum):
     """ "Crane believes [...] a person's `--repeat` or `--fail`" (payments.md)."""
     FAIL_ANSWERED = "person: answered `fail` for a call that had paid"
     HOLD_ANSWERED = "person: answered `repeat` for a held run"
+    KEEP_ANSWERED = "person: answered `keep`, which gave the result of a call that had paid to another"
+    """ "The new call gets the result of the recorded call" (changing-code.md)."""
     RETRY_NAMED = "person: named the call in a retry"
     """`--repeat STEP` of a retry or a fork "lets that call be made again" (effects-reference.md)."""
     FORK_NAMED = "person: named the call in a fork"

@@ -41,14 +41,14 @@ class Operator:
             self._send("cancels", root, "", method="DELETE")
         elif event["op"] == "settle":
             for run in self.runs[::-1]:
-                state = get(self._stage, f"/runs/{run}?view=summary")
+                state = get(self._stage, f"/runs/{run}")
                 for step in [*state.get("unknown_outcomes", ()), *state.get("possible_effects", ())]:
                     self._settle(run, step, has_ended=True)
         elif event["op"] == "fork":
             self._fork(root, event)
         else:
             for run in self.runs[::-1]:
-                state = get(self._stage, f"/runs/{run}?view=summary")
+                state = get(self._stage, f"/runs/{run}")
                 if state["status"] in ("failed", "cancelled") and (run == root or state.get("unknown_outcomes")):
                     (self._retry if event["op"] == "retry" else self._undo)(run, event)
 
@@ -63,13 +63,16 @@ class Operator:
             case "outcome":
                 self._settle(run, wait["step"])
             case _:
-                self._answer_hold(run, step, claim_in(wait["divergence"].get("call")))
+                self._answer_hold(run, step, wait["divergence"])
 
-    def _answer_hold(self, run: str, step: str, call: str) -> None:
+    def _answer_hold(self, run: str, step: str, divergence: dict[str, Any]) -> None:
+        call = claim_in(divergence.get("call"))
         for word in dict.fromkeys([self._program["held"], "fail"]):
             if self._send("answers to holds", run, f"/steps/{step}/answer", word, about=f"{word} {call}") is not None:
                 continue
-            if word == "repeat" and call:
+            if word == "keep" and call:
+                self._books.give_result_away(claim_in(divergence["recorded"][:1]), call)
+            elif word == "repeat" and call:
                 # A step is also held for the doubt of another claim, and then repeats nothing.
                 is_step = node_of(self._program, call)["op"] == "step"
                 if not is_step or self._books.account(call).requests:
@@ -116,11 +119,14 @@ class Operator:
                 self._books.excuse(Excuse(Reason.RETRIED, payment.claim))
 
     def _undo(self, run: str, event: Node) -> None:
-        is_refused = self._send("undos", run, "/undo", _GUARD) is not None
-        if is_refused and event["insists"] and self._send("undos", run, "/undo", {"anyway": True}, "anyway") is None:
-            for claim, account in self._books.accounts.items():
-                for _ in account.unsettled:
-                    self._books.allow_refund(claim)
+        refused = self._send("undos", run, "/undo", _GUARD)
+        if refused is None or not event["insists"]:
+            return
+        # A call that was cut off stays in doubt, whatever its body reports later.
+        doubts = get(self._stage, f"/runs/{run}").get("unknown_outcomes", ())
+        listed = {f"{run}/{step}": call_of(self._stage, run, step)["claim"] for step in doubts}
+        if self._send("undos", run, "/undo", {"anyway": True}, "anyway") is None:
+            self._books.undo_anyway(listed)
 
     def _fork(self, run: str, event: Node) -> None:
         others = [

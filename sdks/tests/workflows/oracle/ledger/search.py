@@ -8,7 +8,7 @@ from dataclasses import dataclass
 
 from workflows.oracle.ledger.excuses import Reason
 from workflows.oracle.ledger.programs import draw
-from workflows.oracle.ledger.trial import Outcome, PayingStage, play
+from workflows.oracle.ledger.trial import ORDERED_REFUNDS, Outcome, PayingStage, play
 from workflows.oracle.node_clock import open_site
 from workflows.oracle.programs import Node, is_valid, size
 from workflows.oracle.report import program_text
@@ -64,7 +64,7 @@ def check(languages: Sequence[str], seeds: range, modes: Sequence[str], without:
 
 def summary(counts: Counter[str], excused: Counter[Reason]) -> str:
     """All that has happened, and the second payments by their excuses."""
-    lines = [f"{counts[name]:8}  {name}" for name in ("programs", *_EXPECTED, "faults")]
+    lines = [f"{counts[name]:8}  {name}" for name in ("programs", *_EXPECTED, ORDERED_REFUNDS, "faults")]
     reasons = [f"{excused[reason]:8}  {reason.value}" for reason in Reason]
     unexcused = f"{counts['second payments'] - excused.total():8}  none"
     return "\n".join(["\nIn all:", *lines, "The excuses of the second payments:", *reasons, unexcused])

@@ -148,6 +148,44 @@ def test_payment_without_safeguard_excuses_only_the_next():
     assert unexcused(pay(pay(Books(), A), B, safeguard="none")) == [B]
 
 
+def test_call_without_safeguard_may_be_repeated_by_itself_and_by_one_other_call():
+    books = pay(pay(Books(), A, safeguard="none"), B, A)
+    assert unexcused(books) == []
+    assert unexcused(pay(books, A, C)) == [A, C]
+    assert unexcused(pay(pay(Books(), A, A, safeguard="none"), B, C)) == [C]
+
+
+def test_workflow_that_is_kept_after_retry_is_reason_for_one_more():
+    books = pay(Books(), A)
+    books.workflow_called_again("top/flow", AROUND, kept=0, is_running=False)
+    assert [books.keeps_more("top/flow", AROUND, kept) for kept in (0, 1)] == [False, True]
+    books.workflow_called_again("top/flow", AROUND, kept=1, is_running=False)
+    assert not books.keeps_more("top/flow", AROUND, 1)
+    assert unexcused(pay(books, ELSEWHERE, "other/flow.pay.1")) == ["other/flow.pay.1"]
+
+
+@pytest.mark.parametrize(
+    ("recorded", "held", "faults"),
+    [(CLAIM, "0/4", [C]), (CLAIM, CLAIM, [B, C]), ("0/4", CLAIM, [B, C]), ("", "0/4", [B, C])],
+)
+def test_keep_excuses_only_claim_whose_result_it_gives_away(recorded: str, held: str, faults: list[str]):
+    books = pay(Books(), A)
+    books.give_result_away(recorded, held)
+    assert unexcused(pay(books, B, C)) == faults
+
+
+def test_undo_anyway_allows_one_refund_for_each_call_in_doubt():
+    books = Books()
+    for call in (A, B, C):
+        books.request(payment(unheard=3), Payment(CLAIM, call, "search", call))
+    books.settle(CLAIM, B)
+    books.settle(CLAIM, C)
+    books.undo_anyway({A: CLAIM, B: CLAIM})
+    for call in (A, B, C):
+        books.refund(STEP, CLAIM, call, f"undo {call}")
+    assert (unexcused(books), books.ordered_refunds) == ([C], 2)
+
+
 def test_killed_body_excuses_only_until_its_next_attempt():
     for attempts, faults in [([], [C]), ([A], [B, C])]:
         books = pay(Books(), A, safeguard="reference")

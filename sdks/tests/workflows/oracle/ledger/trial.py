@@ -24,6 +24,8 @@ from workflows.oracle.programs import Node
 from workflows.oracle.stage import Stage
 from workflows.oracle.traces import ROOT, Note
 
+ORDERED_REFUNDS = "refunds of unpaid claims on a person's order"
+
 _SIDE_BY_SIDE = 250
 _MOST_TURNS = 150
 _PATIENCE = 7
@@ -190,6 +192,7 @@ class _Trial:
         self._stage.dismiss(self._number)
         verdict = self._books.verdict(warnings)
         counts = self._counts + self._operator.done + Counter({"second payments": self._books.second_payments})
+        counts[ORDERED_REFUNDS] = self._books.ordered_refunds
         has_stalled = bool(left_open) and not self._is_asking
         for fault in verdict.faults:
             self._log(f"nothing excuses {self._name(fault.call)}")
@@ -270,14 +273,17 @@ class _Trial:
             self._log(f"{claim} is called; equal calls: {call['number'] - 1}, kept: {call['kept']}", claim)
 
     def _take_equal_call(self, claim: str, call: dict[str, Any]) -> None:
-        """A replay reports all calls again. Only the latest may be new, if a hold or a cancel has cut it off."""
+        """A replay reports all calls again. Only the latest may be new, if a hold or a cancel has cut it off.
+
+        After a retry of the run, a function may keep a workflow that had given it no result before.
+        """
         function, number = _step_of(call["key"]), call["number"]
-        if (function, claim, number + 1) in self._seen:
-            return
+        is_latest = (function, claim, number + 1) not in self._seen
         is_new = self._is_new((function, claim, number))
         if call["op"] == "step":
-            self._books.step_called_again(function, claim, number, call["kept"])
-        elif is_new:
+            if is_latest:
+                self._books.step_called_again(function, claim, number, call["kept"])
+        elif is_new or self._books.keeps_more(function, claim, call["kept"]):
             self._books.workflow_called_again(function, claim, call["kept"], call["is_running"])
 
     def _happen(self, event: Node) -> None:
