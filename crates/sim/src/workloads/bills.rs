@@ -8,7 +8,7 @@ use serde_json::{Value, json};
 
 use super::races::{millis, pause, work};
 use super::steps::{self, submit};
-use crate::checks::bills::{LABEL, family, listing};
+use crate::checks::bills::{LABEL, family};
 use crate::checks::{Situation, bank, in_time, journal};
 use crate::cluster::client::{items, text};
 use crate::faults::retention;
@@ -145,7 +145,7 @@ async fn case(bill: usize) {
         }
     }
     in_time(run, "never ends", operator::see_to_end(run, bill)).await;
-    listing::waits(run, bill).await;
+    operator::waits(run, bill).await;
     family(run).into_iter().for_each(count_situations);
     if operator::has_ended(run) {
         family(run).into_iter().for_each(retention::release);

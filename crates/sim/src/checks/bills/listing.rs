@@ -10,11 +10,9 @@ use crane_core::run::Safeguard;
 use crane_core::{Event, RunId, StepIndex, StepStatus};
 use serde_json::Value;
 
-use super::{BOOKS, LABEL, Try, family};
+use super::{BOOKS, Try, family};
 use crate::checks::Situation;
 use crate::checks::journal::{self, Journal};
-use crate::cluster::client::{items, run_id};
-use crate::cluster::http::Request;
 use crate::world::{Global, ensure};
 
 /// The attempts about which a look-up or a person has given an answer.
@@ -33,17 +31,16 @@ pub(crate) fn note_answer(of: &Try) {
     ANSWERED.with(|answered| answered.insert(of.clone()));
 }
 
-/// Returns the waits of a run's family, with all its calls in doubt, and checks that none of those is missing.
-pub(crate) async fn waits(run: RunId, bill: usize) -> Vec<Value> {
+/// Returns the waits that `list` reads, and checks that no call in doubt of a run's family is missing among them.
+pub(crate) async fn checked(run: RunId, list: impl Future<Output = Vec<Value>>) -> Vec<Value> {
     let doubts = || BTreeSet::from_iter(family(run).into_iter().flat_map(in_doubt));
     let before = doubts();
-    let list = Request::get(format!(
-        "waits?all_doubts=true&limit=100&label={LABEL}={bill}"
-    ));
-    let waits = items(&list.send().await.json).to_vec();
+    let waits = list.await;
     for of in before.intersection(&doubts()) {
         let is_listed = waits.iter().any(|wait| {
-            wait["kind"] == "outcome" && run_id(wait) == of.run && wait["step"] == *of.step
+            wait["kind"] == "outcome"
+                && wait["run_id"] == of.run.to_string()
+                && wait["step"] == *of.step
         });
         ensure!(
             is_listed,

@@ -5,12 +5,19 @@ use crane_core::{RunId, StepIndex};
 use serde_json::{Value, json};
 
 use crate::checks::bills::orders::{self, Order};
-use crate::checks::bills::{self, Try, family, listing};
+use crate::checks::bills::{self, LABEL, Try, family, listing};
 use crate::checks::{Situation, journal};
-use crate::cluster::client::{run_id, text};
+use crate::cluster::client::{items, run_id, text};
 use crate::cluster::http::Request;
 use crate::workloads::steps::cancel;
 use crate::world::{below, one_in, pick, sleep};
+
+/// The waits of all runs of a bill, with all their calls in doubt.
+pub(super) async fn waits(first: RunId, bill: usize) -> Vec<Value> {
+    let path = format!("waits?all_doubts=true&limit=100&label={LABEL}={bill}");
+    let list = async { items(&Request::get(path).send().await.json).to_vec() };
+    listing::checked(first, list).await
+}
 
 /// Gives one random command to the latest fork of a bill's run, or to that run itself.
 pub(super) async fn interfere(first: RunId, bill: usize, number: u64) {
@@ -32,7 +39,7 @@ pub(super) async fn interfere(first: RunId, bill: usize, number: u64) {
         "fork" => fork(run, &format!("bills{bill}-fork{number}")).await,
         "undo" => undo(run).await,
         _ => {
-            for wait in listing::waits(first, bill).await {
+            for wait in waits(first, bill).await {
                 answer(&wait).await;
             }
         }
@@ -55,7 +62,7 @@ pub(super) async fn see_to_end(first: RunId, bill: usize) {
     while !has_ended(first) {
         sleep(below(4_000)).await;
         if family(first).into_iter().any(waits) {
-            for wait in listing::waits(first, bill).await {
+            for wait in waits(first, bill).await {
                 if wait["outcome"]["ended"] != true {
                     answer(&wait).await;
                 }
