@@ -233,6 +233,8 @@ impl Run {
         {
             // A call that ended without an answer may have had its effect, so it is undone like a completed one.
             self.owe_undo(step);
+        } else if !was_kept {
+            self.keep_failed_key(step);
         }
     }
 

@@ -41,7 +41,8 @@ pub enum Awaiting {
     Unclear,
     /// It has dropped the call, whose outcome is still to be had.
     Dropped,
-    /// It has dropped the call, but another caller has read the outcome, or the call ended more than an hour ago.
+    /// It has no result of the call, and can get none: the call has failed, or it was dropped and has ended more than an
+    /// hour ago or given its outcome to another caller.
     Lapsed,
 }
 

@@ -21,7 +21,7 @@ pub(in crate::run) enum Concern {
     Unclaimed,
     /// It stays open until it is settled.
     Open,
-    /// It was dropped, or has ended in doubt.
+    /// It was dropped, or has ended in doubt, even if it was settled as done since.
     Uncertain,
     /// It is running.
     Running,

@@ -31,6 +31,9 @@ pub(in crate::run) type Failure = Option<(FailureReason, Arc<str>)>;
 pub(in crate::run) struct Undos {
     /// The steps that have had an effect, or may have had one, which can be undone and has not been.
     pub(in crate::run) done: BTreeMap<StepIndex, Done>,
+    /// What the idempotency key was made from, for each call with an undo that has ended with an error. A retry resets
+    /// its step, and may then assume that it was done.
+    failed_keys: BTreeMap<StepIndex, (Round, Option<u32>)>,
     /// The steps that were undone since the last retry.
     pub(in crate::run) undone: BTreeSet<StepIndex>,
     /// The earlier state of completed steps that a retry reopened. If such a step gets the same input again, it
@@ -105,6 +108,7 @@ impl Unused for Undos {
     fn unused() -> &'static Self {
         static UNUSED: Undos = Undos {
             done: BTreeMap::new(),
+            failed_keys: BTreeMap::new(),
             undone: BTreeSet::new(),
             earlier: BTreeMap::new(),
             released: BTreeSet::new(),
@@ -337,20 +341,37 @@ impl Run {
         };
         // The undo can ask for the idempotency key of the call. A retry may reset the step's state, so save what the
         // key is made from, and the output.
-        let turn = definition
-            .repeat
-            .is_some()
-            .then_some(state.turns_before + state.turns + 1);
-        let key = (state.key_round.unwrap_or(self.round), turn);
+        let is_assumed = state.input.is_none() && state.key_round.is_none();
+        let (own, output) = (self.key_parts(definition, state), state.output.clone());
+        let failed = self.facts.undos.failed_keys.remove(&step);
         let done = Done {
             seq: self.seq,
-            output: state.output.clone(),
-            key,
+            output,
+            key: failed.filter(|_| is_assumed).unwrap_or(own),
             is_tried: false,
             undo_round: None,
             by: UndoneBy::Call,
         };
         self.facts.undos.insert(step, done);
+    }
+
+    /// Saves the idempotency key of a call whose attempt in this round has ended with an error, if it has an undo.
+    pub(in crate::run) fn keep_failed_key(&mut self, step: StepIndex) {
+        if let Some((definition, state)) = self.definition(step).zip(self.step(step))
+            && definition.is_call()
+            && definition.undo.is_some()
+            && state.input.is_some()
+        {
+            let key = self.key_parts(definition, state);
+            self.facts.undos.failed_keys.insert(step, key);
+        }
+    }
+
+    /// The round and the iteration from which the current idempotency key of a step is made.
+    fn key_parts(&self, definition: &Step, state: &StepState) -> (Round, Option<u32>) {
+        let turn = state.turns_before + state.turns + 1;
+        let round = state.key_round.unwrap_or(self.round);
+        (round, definition.repeat.is_some().then_some(turn))
     }
 
     /// Folds the end of the undo of the step `undone`. `status` is that of the undo. `key_round` is set if the undo got

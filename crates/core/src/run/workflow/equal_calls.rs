@@ -107,6 +107,7 @@ impl Deciding<'_, '_> {
         match run.is_left_unread(earlier) {
             true if concern == Concern::Unclaimed && !is_old => Awaiting::Dropped,
             true => Awaiting::Lapsed,
+            false if run.status_of(earlier) == Some(StepStatus::Failed) => Awaiting::Lapsed,
             false if is_of_this_entry => Awaiting::Both,
             false => Awaiting::Unclear,
         }

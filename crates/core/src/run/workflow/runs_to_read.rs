@@ -9,7 +9,7 @@ use crate::ids::{RunId, StepIndex};
 use crate::limits;
 use crate::run::effects::Contents;
 use crate::run::state::equal_calls::Likeness;
-use crate::run::state::workflows::Workflow;
+use crate::run::state::workflows::{Stage, Workflow};
 use crate::run::{Command, Phase, Run};
 use crate::time::Timestamp;
 use crate::workflow::{RaisedKind, WorkflowEntry};
@@ -103,10 +103,15 @@ impl Run {
         inside.collect()
     }
 
-    /// What is inside the earlier calls that the new calls of an entry may repeat.
+    /// What is inside the earlier calls that the new or reopened calls of an entry may repeat.
     fn inside_equal_calls(&self, record: &Workflow, entry: &WorkflowEntry) -> Vec<Contents> {
         let calls = entry.calls.iter();
-        let new = calls.filter(|call| !record.ids.contains_key(&call.id));
+        let is_new = |id| {
+            record
+                .find(id)
+                .is_none_or(|it| it.1.stage == Stage::Dormant)
+        };
+        let new = calls.filter(|call| is_new(&call.id));
         let new = HashSet::<Likeness>::from_iter(new.filter_map(|call| Likeness::of(&call.id)));
         let earlier = new
             .iter()
@@ -119,6 +124,10 @@ impl Run {
             new.contains(&self.likeness(step)?)
                 .then(|| self.contents_of(step))
         });
-        earlier.chain(dropped).collect()
+        // Whether a reopened call counts as new depends on what is inside it.
+        let reopened = (entry.calls.iter().filter_map(|call| record.find(&call.id)))
+            .filter(|(_, call)| call.stage == Stage::Dormant)
+            .map(|(step, _)| self.contents_of(step));
+        earlier.chain(dropped).chain(reopened).collect()
     }
 }

@@ -103,6 +103,8 @@ impl Run {
             _ if is_unread && !is_claimed() => Some(Concern::Unclaimed),
             EffectState::InDoubt(Doubted::Open) => Some(Concern::Open),
             _ if is_unread || state.is_in_doubt() => Some(Concern::Uncertain),
+            // It has given its caller an error, and was then settled as done.
+            _ if self.status_of(step) == Some(StepStatus::Failed) => Some(Concern::Uncertain),
             EffectState::Running => Some(Concern::Running),
             _ => None,
         }

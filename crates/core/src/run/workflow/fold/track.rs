@@ -12,7 +12,7 @@
 
 use std::sync::Arc;
 
-use crate::event::{CallKind, RecordedCall};
+use crate::event::{CallKind, RecordedCall, Standing};
 use crate::ids::{Attempt, Seq, StepIndex};
 use crate::run::graph::Executor;
 use crate::run::replays::Reveal;
@@ -141,8 +141,12 @@ impl Run {
             return;
         };
         self.admit(self.facts.graph.part_of(step), at);
+        // A person has let other calls pass what stood inside this one then, and not what it may do anew.
+        let may_act_anew =
+            self.has_calls_of_its_own(step) && self.standing_inside(step) == Standing::Nothing;
         if let Some(call) = self.call_state_mut(step) {
             call.cancelling.may_continue = false;
+            call.verdict.take_if(|_| may_act_anew);
         }
         self.begin_question(step);
         self.note_maker(workflow, step, self.seq);
@@ -274,7 +278,7 @@ impl Run {
         if stage == Stage::Ended || before == Stage::Ended {
             self.track_outcome(workflow, step);
         }
-        if stage == Stage::Ended {
+        if stage == Stage::Ended || self.status_of(step) == Some(StepStatus::Cancelled) {
             self.track_unfinished(workflow, step);
         }
         if self.gets_further(step, before, stage) {

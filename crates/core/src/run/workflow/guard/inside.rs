@@ -5,6 +5,9 @@
 //! call looks for an earlier equal one that still runs after its drop, or has ended without a result within the last
 //! hour. What stands inside that one decides whether the new call is held, made with a warning, or simply made. An
 //! *outer step*, a local call that has made calls, is never held.
+//!
+//! A call that a retry has reopened counts as new, unless a payment of its own stands inside it. Otherwise it could pay
+//! beside an equal call that has paid since it was first made.
 
 use std::collections::{BTreeMap, HashSet};
 
@@ -83,14 +86,21 @@ impl Run {
         if record.unfinished.is_empty() {
             return rulings;
         }
-        let is_new = |new: &&Request| new.refusal.is_none() && !record.ids.contains_key(&new.id);
+        let sent = || requests.iter().flatten().filter(|it| it.refusal.is_none());
+        let step_of = |request: &Request| Some(record.find(&request.id)?.0);
+        let reopened = HashSet::<StepIndex>::from_iter(sent().filter_map(step_of));
         let mut checked = HashSet::new();
-        for new in requests.iter().flatten().filter(is_new) {
-            // Of many equal calls in one entry, only the first is checked.
-            let Some(likeness) = Likeness::of(&new.id).filter(|it| checked.insert(*it)) else {
+        for new in sent() {
+            let own = step_of(new);
+            let continues = own.is_some_and(|it| self.standing_inside(it) > Standing::Nothing);
+            // Of many equal calls in one entry, only the first new one and the first reopened one are checked.
+            let is_first = |it: &Likeness| !continues && checked.insert((*it, own.is_some()));
+            let Some(likeness) = Likeness::of(&new.id).filter(is_first) else {
                 continue;
             };
-            let obstacles = self.obstacles(record, new, likeness, now);
+            let mut obstacles = self.obstacles(record, new, likeness, now);
+            // Calls that are sent again together are wanted side by side.
+            obstacles.retain(|it| own.is_none() || !reopened.contains(&it.call));
             let ruled = |ruling| obstacles.iter().filter(move |it| it.ruling == ruling);
             rulings.hold = (self.hold_for(new, &Vec::from_iter(ruled(Ruling::Ask))))
                 .or_else(|| hold_for_source(record, new, requests));

@@ -182,6 +182,42 @@ fn a_call_that_a_retry_was_to_repeat_and_has_not_is_still_in_doubt() {
 }
 
 #[test]
+fn the_undo_of_an_assumed_call_gets_the_key_with_which_that_was_made() {
+    let undo = json!({"tool": "orders.refund", "input": {"id": 1}, "with": ["key"]});
+    for kind in ["timeout", "transient"] {
+        let mut flow = Flow::new();
+        let answer = flow.say(json!({"calls": [option(once("p", "pay"), "undo", undo.clone())]}));
+        flow.say(json!({"results": [raised("p", kind)]}));
+        flow.raise();
+        if flow.bench.run.is_undoing() {
+            flow.report(
+                REFUND,
+                Outcome::Failed(crate::tool::ToolError::permanent("no")),
+            );
+        }
+        flow.turn([retry(json!({"assume": {PAY: 7}}))]);
+        flow.raise();
+        let refund = starts(&flow.last).next().unwrap().input.to_value();
+        assert_eq!(refund["key"], answer["start"][0]["key"], "{kind}");
+    }
+}
+
+#[test]
+fn an_equal_call_is_warned_of_an_error_that_was_settled_as_done() {
+    for (settlement, warnings) in [
+        (assume(json!(7)), vec!["repeated_effect"]),
+        (fail(), vec![]),
+    ] {
+        let mut flow = Flow::dropping();
+        flow.say(json!({"calls": [once("p.1", "pay")]}));
+        flow.say(json!({"results": [raised("p.1", "transient")]}));
+        flow.settle_late(PAY, settlement);
+        flow.say(json!({"calls": [once("p.2", "pay")]}));
+        assert_eq!(flow.warned("kind"), warnings);
+    }
+}
+
+#[test]
 fn every_ended_doubt_can_be_marked_and_only_an_unanswered_one_outlasts_retention() {
     for (kind, is_kept) in [("timeout", true), ("transient", false)] {
         let mut flow = failed_by(kind);

@@ -217,6 +217,86 @@ fn a_person_lets_the_call_go_on_with_one_answer() {
 }
 
 #[test]
+fn a_retry_after_refunds_does_not_let_both_tries_pay_unnoticed() {
+    const SECOND: &str = "order.child.2";
+    for (payment, is_held) in [(pay("ask"), true), (once("p", "pay"), false)] {
+        let payment = undoable(payment);
+        let mut flow = failed_after(&payment);
+        if flow.fate(checkout(2), &[]) == Fate::Held {
+            flow.turn([answer("order:code", json!("repeat"))]);
+            flow.say(json!({"calls": [checkout(2)]}));
+        }
+        flow.say_as(SECOND, json!({"calls": [payment]}));
+        flow.say_as(SECOND, json!({"results": [done("p")]}));
+        flow.say_as(SECOND, boom());
+        flow.raise();
+        flow.complete_all(&["order.child.2.pay.1:undo"]);
+        flow.complete_all(&["order.child.1.pay.1:undo"]);
+
+        flow.turn([retry(json!({}))]);
+        flow.say(json!({"calls": [checkout(1)]}));
+        assert!(!names(&flow.last).contains(&"warnings_given"));
+        flow.say_as(INNER, json!({"calls": [payment]}));
+        flow.say_as(
+            INNER,
+            json!({"results": [{"id": "p", "attempt": 2, "output": 1}]}),
+        );
+        flow.say_as(INNER, boom());
+        let reply = flow.say(json!({"calls": [checkout(2)]}));
+        assert_eq!(reply["reason"] == "diverged", is_held, "{}", flow.story());
+        assert_eq!(names(&flow.last).contains(&"warnings_given"), !is_held);
+        if is_held {
+            flow.turn([answer("order:code", json!("repeat"))]);
+            flow.say(json!({"calls": [checkout(2)]}));
+        }
+        assert_eq!(flow.status(SECOND), StepStatus::Running);
+    }
+}
+
+#[test]
+fn a_retry_holds_an_earlier_try_if_a_later_one_has_paid_before_a_cancel() {
+    let mut flow = checking_out(&checkout(1), &undoable(local("b", "book")));
+    flow.say_as(INNER, json!({"results": [done("b")]}));
+    flow.say_as(INNER, boom());
+    assert_eq!(flow.fate(checkout(2), &[]), Fate::Made);
+    flow.say_as("order.child.2", json!({"calls": [pay("ask")]}));
+    flow.say_as("order.child.2", json!({"results": [done("p")]}));
+    flow.turn([Input::Cancel]);
+    for code in ["order.child.2:code", "order:code"] {
+        if flow.status(code) == StepStatus::Running {
+            flow.report(code, Outcome::Aborted);
+        }
+    }
+    flow.complete_all(&["order.child.1.book.1:undo"]);
+    flow.turn([retry(json!({}))]);
+    let reply = flow.say(json!({"calls": [checkout(1)]}));
+    assert_eq!(reply["reason"], "diverged", "{}", flow.story());
+}
+
+#[test]
+fn a_retry_continues_equal_calls_that_have_paid_or_run_side_by_side() {
+    for (paying, entries) in [
+        (vec![INNER, "order.child.2"], vec![vec![1], vec![2]]),
+        (vec![INNER], vec![vec![1, 2]]),
+    ] {
+        let mut flow = Flow::dropping();
+        flow.say(json!({"calls": [checkout(1), checkout(2)]}));
+        for workflow in paying {
+            flow.say_as(workflow, json!({"calls": [pay("ask")]}));
+            flow.say_as(workflow, json!({"results": [done("p")]}));
+        }
+        flow.say_as(INNER, boom());
+        flow.say_as("order.child.2", boom());
+        flow.raise();
+        flow.turn([retry(json!({}))]);
+        for numbers in entries {
+            let calls = Vec::from_iter(numbers.into_iter().map(checkout));
+            assert_eq!(flow.say(json!({ "calls": calls }))["status"], "ok");
+        }
+    }
+}
+
+#[test]
 fn many_equal_calls_without_a_payment_hide_none_that_has_paid() {
     let mut flow = Flow::dropping();
     let count = 3 * crate::limits::EQUAL_CALLS as u32;
