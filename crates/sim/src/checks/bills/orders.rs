@@ -18,6 +18,8 @@ pub(crate) enum Order {
     Vouch(RunId, String),
     /// The call at this step, or any inside it, may be made again.
     Repeat(RunId, String),
+    /// The same, and the call is to be made again in this very run.
+    Retry(RunId, String),
     /// Any call in this run or below may be made again.
     RepeatAll(RunId),
     /// Any call in this run or below may be undone.
@@ -48,13 +50,23 @@ pub(super) fn allows_repeat(payment: &Payment) -> bool {
     any(|order, at| match order {
         _ if at < payment.started => false,
         Order::Deny(denied) => *denied == payment.of,
-        Order::Repeat(run, step) => {
+        Order::Repeat(run, step) | Order::Retry(run, step) => {
             descends(*run, top) && is_within(&outer, step)
                 || *run == payment.of.run && is_within(&payment.of.step, step)
         }
         Order::RepeatAll(run) => descends(*run, top),
         Order::Vouch(..) | Order::UndoAll(_) | Order::ForkUnguarded(_) => false,
     })
+}
+
+/// Whether a person has named the call of `second` in a retry of its run, in which `first` had begun by then.
+pub(super) fn names_second(first: &Payment, second: &Payment) -> bool {
+    let (top, outer) = second.of.seen_from_top();
+    top == first.of.seen_from_top().0
+        && any(|order, at| {
+            matches!(order, Order::Retry(run, step)
+                if *run == top && at >= first.started && is_within(&outer, step))
+        })
 }
 
 /// Whether a person has allowed the refund of the call at this step.
@@ -65,7 +77,11 @@ pub(super) fn allows_refund(run: RunId, step: &str) -> bool {
     any(|order, _| match order {
         Order::Vouch(run, step) => *run == call.run && *step == call.step,
         Order::UndoAll(run) => *run == top,
-        Order::Deny(_) | Order::Repeat(..) | Order::RepeatAll(_) | Order::ForkUnguarded(_) => false,
+        Order::Deny(_)
+        | Order::Repeat(..)
+        | Order::Retry(..)
+        | Order::RepeatAll(_)
+        | Order::ForkUnguarded(_) => false,
     })
 }
 
@@ -78,7 +94,7 @@ fn any(fits: impl Fn(&Order, Millis) -> bool) -> bool {
 }
 
 /// Whether a run is `source` or one of its forks, at any remove, and so may have kept its calls.
-fn descends(run: RunId, source: RunId) -> bool {
+pub(super) fn descends(run: RunId, source: RunId) -> bool {
     let forked_from = |run: &RunId| journal::look(*run, |journal| journal.run.forked_from());
     std::iter::successors(Some(run), forked_from).any(|run| run == source)
 }

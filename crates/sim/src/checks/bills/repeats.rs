@@ -32,7 +32,7 @@ pub(super) fn check(one: &Payment, other: &Payment) {
         tops,
         is_hedged: hedges && first.of.step != second.of.step,
     };
-    if orders::allows_repeat(first) {
+    if orders::allows_repeat(first) || orders::names_second(first, second) {
         Situation::SecondPaymentOrdered.count();
     } else if pair.may_only_warn() && pair.has_warning() || pair.has_warning_of_fork() {
         Situation::SecondPaymentWarned.count();
@@ -73,11 +73,15 @@ impl Pair<'_> {
     /// Whether a fork has warned of the first call. With `reconcile`, its guard would have refused it instead.
     fn has_warning_of_fork(&self) -> bool {
         let (runs, first) = (family(self.tops[0]), self.first);
-        let name = format!("{} of run {}", first.of.step, first.of.run);
+        // A fork of a fork names the copy of the call that its own source has kept.
+        let holders = runs
+            .iter()
+            .filter(|run| orders::descends(**run, first.of.run));
+        let names = Vec::from_iter(holders.map(|run| format!("{} of run {run}", first.of.step)));
         (first.safeguard < Safeguard::Reconcile
             || runs.iter().any(|run| orders::has_unguarded_fork(*run)))
             && (runs.into_iter().flat_map(repeat_warnings))
-                .any(|(_, it)| it.message.contains(&name))
+                .any(|(_, it)| names.iter().any(|name| it.message.contains(name)))
     }
 
     /// Whether the manual says that nothing guards against the second payment.
@@ -94,7 +98,7 @@ impl Pair<'_> {
             // The source of a fork was still on its way to its payment.
             || top != other_top && older.started >= accepted(fork)
             || is_inside && self.has_lapsed()
-            || self.is_hedged && (self.follows_result() || self.is_one_batch())
+            || self.is_hedged && (self.follows_result() || self.is_one_batch() || self.follows_question())
             || top == other_top && first.of.run != self.second.of.run && outruns_stop(of_earlier_try)
     }
 
@@ -113,16 +117,24 @@ impl Pair<'_> {
     /// Whether both calls were made at once, as when a fork or a retry replays past a timer that has fired. The node
     /// cannot tell that from a list of equal calls.
     fn is_one_batch(&self) -> bool {
-        let made = |payment: &Payment| {
-            journal::look(payment.of.run, |journal| {
-                let step = journal.run.find(&payment.of.step)?;
-                let again = journal
-                    .of_step(step)
-                    .rfind(|it| it.record.event.name() == "call_repeated");
-                Some((payment.of.run, again.or(journal.of_step(step).next())?.at))
-            })
-        };
         made(self.first) == made(self.second)
+    }
+
+    /// Whether one call was made while the other still waited for its approval. A call that has not begun counts for no
+    /// rule, and a person has then approved each of the two.
+    fn follows_question(&self) -> bool {
+        let mut both = [self.first, self.second];
+        both.sort_by_key(|it| made(it));
+        let (Some((run, since)), Some((other_run, until))) = (made(both[0]), made(both[1])) else {
+            return false;
+        };
+        let has_only_asked = |journal: &journal::Journal| {
+            let entries = journal.of_step(journal.run.find(&both[0].of.step)?);
+            let between = entries.filter(|it| (since..=until).contains(&it.at));
+            let names = Vec::from_iter(between.map(|it| it.record.event.name()));
+            Some(names.contains(&"approval_asked") && !names.contains(&"step_started"))
+        };
+        run == other_run && journal::look(run, has_only_asked) == Some(true)
     }
 
     /// Whether the first call had completed when the second was made, which makes that a call of its own.
@@ -136,6 +148,17 @@ impl Pair<'_> {
             (completed.zip(made)).is_some_and(|(end, made)| end.record.seq < made.record.seq)
         })
     }
+}
+
+/// The run in which the call of a payment was made or last sent again, and when that was stored.
+fn made(payment: &Payment) -> Option<(RunId, Millis)> {
+    journal::look(payment.of.run, |journal| {
+        let step = journal.run.find(&payment.of.step)?;
+        let again = journal
+            .of_step(step)
+            .rfind(|it| it.record.event.name() == "call_repeated");
+        Some((payment.of.run, again.or(journal.of_step(step).next())?.at))
+    })
 }
 
 /// Whether a child has begun a payment without `reconcile` after its parent had stopped waiting for it, and had gone on to

@@ -102,7 +102,7 @@ fn any_call(run: RunId) -> Option<String> {
 async fn retry(run: RunId) {
     let named = Vec::from_iter(any_call(run).filter(|_| one_in(3)));
     let body = json!({ "repeat": named, "refuse_unknown_outcomes": one_in(2) });
-    let orders = named.into_iter().map(|step| Order::Repeat(run, step));
+    let orders = named.into_iter().map(|step| Order::Retry(run, step));
     let retry = Request::post(format!("runs/{run}/retry"), body);
     Situation::BillRetried.count_if(send(retry, orders.collect()).await);
 }
