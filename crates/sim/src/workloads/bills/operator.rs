@@ -54,14 +54,14 @@ pub(super) fn has_ended(first: RunId) -> bool {
 
 /// Answers what keeps the runs of a bill from ending, until they have ended.
 pub(super) async fn see_to_end(first: RunId, bill: usize) {
-    let waits = |run| {
+    let is_waiting = |run| {
         journal::look(run, |it| {
             it.run.open_waits().next().is_some() || it.run.calls_in_doubt().next().is_some()
         })
     };
     while !has_ended(first) {
         sleep(below(4_000)).await;
-        if family(first).into_iter().any(waits) {
+        if family(first).into_iter().any(is_waiting) {
             for wait in waits(first, bill).await {
                 if wait["outcome"]["ended"] != true {
                     answer(&wait).await;
