@@ -52,7 +52,7 @@ impl Run {
             if !state.is_kept && self.source_effect(step).is_none() {
                 passed.insert(likeness);
             }
-            if state.is_lifted() || is_forgotten(step) {
+            if state.lets_equal_call_pass() || is_forgotten(step) {
                 continue;
             }
             let (stands, end) = (self.standing_inside(step), self.end_of_call(record, step));

@@ -227,6 +227,8 @@ pub(in crate::run) enum Stage {
 pub(in crate::run) struct Verdict {
     /// Whether the guard ignores the recorded call from now on, as after another call has replaced it.
     pub(in crate::run) is_lifted: bool,
+    /// Whether a person has lifted it only for the sake of a call with another label or other arguments.
+    pub(in crate::run) is_lifted_for_other: bool,
     /// The new call that gets the recorded call's result instead of running.
     pub(in crate::run) keep_for: Option<CallSite>,
     /// The new calls that the guard lets pass despite this call.
@@ -264,6 +266,11 @@ impl CallState {
     pub(in crate::run) fn counts_against(&self, new: &CallSite) -> bool {
         let verdict = self.verdict.as_ref();
         verdict.is_none_or(|verdict| !verdict.is_lifted && !verdict.passes.contains(new))
+    }
+
+    /// Whether an equal call may repeat what stands inside this one. An answer about another call does not allow that.
+    pub(in crate::run) fn lets_equal_call_pass(&self) -> bool {
+        (self.verdict.as_ref()).is_some_and(|it| it.is_lifted && !it.is_lifted_for_other)
     }
 
     pub(in crate::run) fn is_lifted(&self) -> bool {

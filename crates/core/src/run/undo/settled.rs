@@ -5,14 +5,14 @@
 //!
 //! | what is known | the undo |
 //! |---|---|
-//! | the call was not done | is skipped |
+//! | the call was not done, also when a retry repeated it | is skipped |
 //! | the call is in doubt, and a person has not agreed to its undo | fails without being called |
 //! | an earlier try of the undo was done | completes without being called |
 
 use crate::event::{Event, Fact};
 use crate::ids::{Attempt, StepIndex};
 use crate::run::state::undos::UndoneBy;
-use crate::run::{Occasion, Repetition, Ruling, Run, Safeguard, may_begin};
+use crate::run::{EffectState, Occasion, Repetition, Ruling, Run, Safeguard, may_begin};
 use crate::tool::{ErrorKind, ToolError};
 
 impl Run {
@@ -30,7 +30,10 @@ impl Run {
         let is_settled = self.late_settlement(call).is_some()
             && self.facts.undos.bodies.late_output(call).is_none();
         match may_begin(Occasion::Undo, self.as_earlier(call)) {
-            Ruling::Skip if is_settled && self.was_settled_without_effect(call) => {
+            Ruling::Skip
+                if is_settled && self.was_settled_without_effect(call)
+                    || self.was_repeated_without_effect(call) =>
+            {
                 Some(Event::StepSkipped.of(undo, Attempt(0)))
             }
             Ruling::Wait if self.is_undo_withheld(call) => {
@@ -46,6 +49,17 @@ impl Run {
             }
             _ => None,
         }
+    }
+
+    /// Whether a call with `reconcile` owes its undo only to a doubt, and has had no effect when a retry repeated it. The
+    /// order to repeat it is believed, as it is in an open run.
+    fn was_repeated_without_effect(&self, call: StepIndex) -> bool {
+        let undos = &self.facts.undos;
+        self.safeguard(call) == Safeguard::Reconcile
+            && self.effect_state(call) == EffectState::NotDone
+            && self.step(call).is_some_and(|it| it.input.is_some())
+            && (undos.done.get(&call)).is_some_and(|it| it.output.is_none() && !it.is_tried)
+            && undos.bodies.late_output(call).is_none()
     }
 
     /// The calls in doubt whose undo is owed, and has to be preceded by a look-up. An undo that is itself in doubt has a

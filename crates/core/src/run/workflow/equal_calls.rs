@@ -17,13 +17,15 @@ use std::sync::Arc;
 
 use super::entry::{CutShort, Deciding};
 use super::request::Request;
-use crate::event::{AddedEvent, Event, Fact};
+use crate::event::{AddedEvent, Event, Fact, Guard};
 use crate::ids::StepIndex;
 use crate::json::Json;
 use crate::limits::RECENT_EFFECT;
 use crate::run::machine::context::Context;
 use crate::run::state::equal_calls::{Concern, Follows};
-use crate::run::{Awaiting, EffectState, Occasion, Ruling, Run, StepStatus, may_begin};
+use crate::run::{
+    Awaiting, Earlier, EffectState, Occasion, Ruling, Run, Safeguard, StepStatus, may_begin,
+};
 use crate::tool::{ErrorKind, ToolError};
 use crate::warning::{Warning, WarningKind};
 
@@ -79,7 +81,7 @@ impl Deciding<'_, '_> {
         let rulings = |concern| {
             calls.find(likeness, concern).map(move |earlier| {
                 let occasion = Occasion::EqualCall(self.awaiting(earlier, concern));
-                (earlier, may_begin(occasion, run.as_earlier(earlier)))
+                (earlier, may_begin(occasion, run.as_equal_call(earlier)))
             })
         };
         let joined = rulings(Concern::Unclaimed).rfind(|(_, ruling)| *ruling == Ruling::Join);
@@ -115,6 +117,16 @@ impl Deciding<'_, '_> {
 }
 
 impl Run {
+    /// A call as an equal one has to know it. A fork's copy has the options with which its source first recorded it, so
+    /// only its guard shows that it became at most once before it began.
+    fn as_equal_call(&self, step: StepIndex) -> Earlier {
+        let mut earlier = self.as_earlier(step);
+        if self.is_kept(step) && self.guard_of(step) == Guard::AtMostOnce {
+            earlier.safeguard = earlier.safeguard.max(Safeguard::AtMostOnce);
+        }
+        earlier
+    }
+
     /// Ends the wait of a call for an equal one, which has ended or is settled.
     pub(in crate::run) fn end_wait_for_equal_call(&self, cx: &mut Context<'_>, step: StepIndex) {
         let Some(following) = self.following(step) else {

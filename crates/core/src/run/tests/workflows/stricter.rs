@@ -106,6 +106,24 @@ fn a_call_that_has_not_begun_takes_the_safeguards_of_new_code_and_keeps_its_appr
 }
 
 #[test]
+fn a_fork_warns_of_repeating_a_call_that_took_its_safeguard_from_new_code() {
+    let mut source = Flow::new();
+    source.say(json!({"calls": [approved(local("p.1", "pay"))]}));
+    source.turn([yes()]);
+    source.replay_on("v2");
+    source.say(json!({"calls": [approved(once("p.1", "pay"))]}));
+    source.say(json!({"results": [raised("p.1", "transient")]}));
+    source.run_local(local("a", "greet"));
+    source.say(json!({"end": {}}));
+    for (id, warnings) in [("p.2", vec!["repeated_effect"]), ("q.1", vec![])] {
+        let mut fork = source.fork(&order(json!({})), &[]);
+        assert_eq!(fork.status(PAY), StepStatus::Failed);
+        fork.say(json!({"calls": [once(id, "pay")]}));
+        assert_eq!(fork.warned("kind"), warnings);
+    }
+}
+
+#[test]
 fn a_call_never_loses_its_safeguards() {
     for (delay, unstarted) in DELAYS {
         for old in [once("p", "pay"), reconciled()] {

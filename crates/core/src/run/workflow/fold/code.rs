@@ -101,6 +101,7 @@ impl Run {
         if answer == Resolution::Keep {
             self.hide_stopped_call(code);
         }
+        let unlike = self.calls_unlike_held(code);
         if let Some(record) = self
             .parent_of(code)
             .and_then(|workflow| self.record_mut(workflow))
@@ -119,6 +120,8 @@ impl Run {
             for step in &divergence.replaced {
                 if let Some(verdict) = record.verdict(*step) {
                     let is_passed = divergence.passed.binary_search(step).is_ok();
+                    // A call that is lifted already can only have held an equal one.
+                    verdict.is_lifted_for_other = !verdict.is_lifted && unlike.contains(step);
                     verdict.is_lifted = keep_for.is_none() && !is_passed;
                     verdict.keep_for.clone_from(&keep_for);
                 }
@@ -144,6 +147,19 @@ impl Run {
             }
         }
         self.resume_code(code);
+    }
+
+    /// The recorded calls that the hold of a function shows with another label or input than the call that is held.
+    fn calls_unlike_held(&self, code: StepIndex) -> Vec<StepIndex> {
+        let record = self.parent_of(code).and_then(|it| self.record(it));
+        let hold = record.and_then(|it| it.holds.last.as_ref());
+        let Some((hold, held)) = hold.and_then(|it| Some((it, it.call.as_ref()?))) else {
+            return Vec::new();
+        };
+        (hold.recorded.iter())
+            .filter(|it| it.name != held.name || it.input != held.input)
+            .filter_map(|it| self.find(it.step.as_ref()?.as_str()))
+            .collect()
     }
 
     /// Lets the next attempt of a suspended or held function start.

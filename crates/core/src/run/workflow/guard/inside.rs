@@ -162,7 +162,10 @@ impl Run {
             let is_passed = record.unfinished.in_source(&new.id).is_some()
                 && (self.source_effect(call))
                     .is_some_and(|it| it.is_unfinished && it.stands > Standing::Nothing);
-            let is_waived = is_passed || !record.calls.get(&call)?.counts_against(&new.site);
+            let state = record.calls.get(&call)?;
+            let is_waived = is_passed
+                || state.lets_equal_call_pass()
+                || !state.is_lifted() && !state.counts_against(&new.site);
             // For an outer step with a safeguard of its own, `equal_calls.rs` decides. The new call may join that one.
             let is_guarded = self.is_outer_step(call)
                 && self.minds_equal_calls(call)

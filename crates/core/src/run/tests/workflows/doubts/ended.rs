@@ -118,6 +118,19 @@ fn kept_undos_go_on_once_and_only_a_call_that_was_done_gets_one() {
 }
 
 #[test]
+fn a_call_that_a_retry_has_repeated_is_not_undone_if_it_was_declined() {
+    for (mut result, first_undo) in [(raised("p", "permanent"), RELEASE), (done("p"), REFUND)] {
+        result["attempt"] = json!(2);
+        let mut flow = cancelled("look_up");
+        flow.turn([retry(json!({"repeat": [PAY]}))]);
+        flow.say(json!({"calls": [undoable(pay("look_up"))]}));
+        flow.say(json!({"results": [result]}));
+        flow.raise();
+        assert_eq!(flow.started(), [first_undo]);
+    }
+}
+
+#[test]
 fn the_first_answer_counts_and_none_repeats_the_call() {
     let mut flow = cancelled("ask");
     for (data, refusal) in [

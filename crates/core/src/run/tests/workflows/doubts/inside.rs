@@ -191,6 +191,26 @@ fn only_an_equal_call_within_the_hour_is_held() {
 }
 
 #[test]
+fn an_answer_about_another_call_does_not_let_an_equal_one_pay_again() {
+    let other = json!({"id": "d.1", "workflow": "child", "input": {"order": 2}});
+    for (held, fate) in [(other, Fate::Held), (checkout(2), Fate::Made)] {
+        let limited = option(checkout(1), "timeout", json!("1m"));
+        let mut flow = checking_out(&limited, &pay("ask"));
+        flow.say_as(INNER, json!({"results": [done("p")]}));
+        flow.pass(60);
+        assert_eq!(flow.item("c.1")["error"]["kind"], "outcome_unknown");
+        assert_eq!(flow.fate(held.clone(), &[]), Fate::Held);
+        flow.turn([answer("order:code", json!("repeat"))]);
+        assert_eq!(flow.fate(held, &[]), Fate::Made);
+        assert_eq!(flow.fate(checkout(3), &[]), fate);
+        if fate == Fate::Held {
+            flow.turn([answer("order:code", json!("repeat"))]);
+            assert_eq!(flow.fate(checkout(3), &[]), Fate::Made);
+        }
+    }
+}
+
+#[test]
 fn a_payment_that_was_declined_or_never_began_does_not_stand() {
     let mut flow = checking_out(&checkout(1), &pay("ask"));
     flow.say_as(INNER, json!({"results": [raised("p", "permanent")]}));
