@@ -124,7 +124,7 @@ async fn search_new_shards(
 /// Visits a run, and plans its next visit if it needs one.
 async fn visit(sweeper: &Sweeper, id: RunId, before: u32) {
     let services = &sweeper.services;
-    let age = match look_after(sweeper, id).await {
+    let age = match Box::pin(look_after(sweeper, id)).await {
         Ok(age) => age,
         Err(ChangeError::NotFound(_) | ChangeError::Elsewhere(_)) => None,
         Err(ChangeError::Read(error)) if error.is_damage() => None,

@@ -114,6 +114,17 @@ impl Runtime {
         answer
     }
 
+    /// Refuses a run without a parent if its plan has an option that some node lacks, or if an erasure covers it.
+    async fn check_top_run(&self, id: RunId, submission: &Submission) -> Result<(), SubmitError> {
+        if let Some(option) = submission.plan.as_ref().and_then(|plan| plan.new_option()) {
+            Box::pin(self.check_option(option)).await?;
+        }
+        if !self.services.erasures.is_empty() {
+            Box::pin(self.check_erasure(id, &submission.accepted.labels)).await?;
+        }
+        Ok(())
+    }
+
     pub(super) async fn take_in(
         &self,
         request: &Request,
@@ -137,13 +148,9 @@ impl Runtime {
         if submission.inheritance.is_some() {
             Box::pin(self.foresee_repeats(request, &mut submission)).await?;
         }
-        let option = submission.plan.as_ref().and_then(|plan| plan.new_option());
-        if let Some(option) = option.filter(|_| request.order.is_none()) {
-            Box::pin(self.check_option(option)).await?;
-        }
-        // A child is not refused, since its parent would then undo its steps. The erasure finds that child anyway.
-        if !self.services.erasures.is_empty() && request.order.is_none() {
-            Box::pin(self.check_erasure(id, &submission.accepted.labels)).await?;
+        // A child is not refused, since its parent would then undo its steps. An erasure finds that child anyway.
+        if request.order.is_none() {
+            self.check_top_run(id, &submission).await?;
         }
         if self.services.spans.is_some() && request.trace.is_none() {
             submission.accepted.trace_id = Some(trace_id(id.to_bytes()).into());

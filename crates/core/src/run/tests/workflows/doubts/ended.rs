@@ -175,7 +175,7 @@ fn a_retry_keeps_a_call_that_was_done_and_makes_one_that_was_not() {
 
 #[test]
 fn a_call_that_a_retry_was_to_repeat_and_has_not_is_still_in_doubt() {
-    let ends: [fn(&mut Flow); 2] = [|flow| _ = flow.raise(), Flow::cancel_all];
+    let ends: [fn(&mut Flow); 2] = [Flow::raise, Flow::cancel_all];
     for end in ends {
         for (data, undos) in [
             (assume(json!(7)), &[REFUND, RELEASE][..]),
