@@ -40,7 +40,7 @@ impl ChildrenInDoubt {
         self.0.iter().map(|child| &child.run)
     }
 
-    /// Those below one of these steps of the top run.
+    /// The children below one of these steps of the top run.
     pub(in crate::cli) fn below(&self, steps: &[String]) -> Vec<&Descendant> {
         let is_named = |child: &&Descendant| steps.iter().any(|step| step == child.via.as_str());
         self.0.iter().filter(is_named).collect()

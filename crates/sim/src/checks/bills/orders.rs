@@ -18,7 +18,7 @@ pub(crate) enum Order {
     Vouch(RunId, String),
     /// The call at this step, or any inside it, may be made again.
     Repeat(RunId, String),
-    /// The same, and the call is to be made again in this very run.
+    /// A retry is to make the call at this step again, or any inside it, in this very run.
     Retry(RunId, String),
     /// Any call in this run or below may be made again.
     RepeatAll(RunId),
