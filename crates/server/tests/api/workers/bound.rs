@@ -165,7 +165,7 @@ async fn the_mark_of_an_operator_opens_nothing_and_is_not_withdrawn() {
     let (shop, customers) = Shop::with_customers(json!({})).await;
     let run = shop.failed(&undone_by(&unanswered())).await;
     shop.order(&run, "mark-checked").await;
-    customers.cannot(&run, &COMMANDS, "unknown outcome").await;
+    customers.cannot(&run, &COMMANDS, "is in doubt").await;
     let (path, withdraw) = (
         format!("/runs/{run}/mark-checked"),
         json!({ "withdraw": true }),
@@ -225,7 +225,7 @@ async fn a_customer_can_only_cancel_a_run_with_a_call_in_doubt() {
         .await;
     assert_eq!(cancelled.status, 202, "{cancelled:?}");
     shop.end_of(&run).await;
-    customers.cannot(&run, &COMMANDS, "unknown outcome").await;
+    customers.cannot(&run, &COMMANDS, "is in doubt").await;
     let listed = shop.get("/runs?unknown_outcomes=true").await.json();
     assert_eq!(each(&listed, "run_id"), json!([run]));
 }
