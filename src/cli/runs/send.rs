@@ -62,7 +62,7 @@ pub(crate) struct Approve {
 }
 
 #[derive(Debug, Args)]
-#[command(group(ArgGroup::new("given").required(true)))]
+#[command(group(ArgGroup::new("given")))]
 pub(crate) struct Answer {
     /// The run
     #[arg(value_name = "ID")]
@@ -201,15 +201,21 @@ impl Decide {
 impl Answer {
     pub(super) async fn send(self) -> Result<u8, Failure> {
         let Some(data) = self.data else {
+            let answer = match self.assume {
+                Some(output) => OutcomeAnswer::Assume(output),
+                None if self.repeat => OutcomeAnswer::Repeat,
+                None if self.fail => OutcomeAnswer::Fail,
+                None => {
+                    return Err(Failure::usage(
+                        "give the answer with --data JSON; for a call in doubt, give --assume JSON, --repeat or --fail",
+                    ));
+                }
+            };
             let settling = Settling {
                 run: self.id,
                 step: self.step,
                 attempt: self.attempt,
-                answer: match self.assume {
-                    Some(output) => OutcomeAnswer::Assume(output),
-                    None if self.repeat => OutcomeAnswer::Repeat,
-                    None => OutcomeAnswer::Fail,
-                },
+                answer,
                 comment: self.comment,
             };
             return Box::pin(settling.send(&self.place.find()?, self.output)).await;

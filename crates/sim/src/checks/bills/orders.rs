@@ -59,10 +59,10 @@ pub(super) fn allows_repeat(payment: &Payment) -> bool {
     })
 }
 
-/// Whether a person has named the call of `second` in a retry of its run, in which `first` had begun by then.
+/// Whether a person has named the call of `second` in a retry of its run, after `first` had begun there or in a source of it.
 pub(super) fn names_second(first: &Payment, second: &Payment) -> bool {
     let (top, outer) = second.of.seen_from_top();
-    top == first.of.seen_from_top().0
+    descends(top, first.of.seen_from_top().0)
         && any(|order, at| {
             matches!(order, Order::Retry(run, step)
                 if *run == top && at >= first.started && is_within(&outer, step))
