@@ -149,13 +149,7 @@ impl Profile {
             ),
             Self::Drains => (vec![RollingRestart], vec![Gate]),
             Self::Takeover => (Vec::new(), vec![Agents]),
-            Self::Degraded => {
-                // This workload waits for retention, which needs a period without faults. Here the last fault never
-                // ends.
-                let mut workloads = WORKLOADS.to_vec();
-                workloads.retain(|workload| *workload != ReusedKeys);
-                (some(FAULTS, 8), some(&workloads, 6))
-            }
+            Self::Degraded => (some(FAULTS, 8), some(&workloads_without_calm(), 6)),
         }
     }
 
@@ -234,6 +228,14 @@ impl Profile {
 fn faults_of_drops() -> Vec<Fault> {
     let of_worker = pick(&[WorkerKill, WorkerPause]);
     vec![of_worker, pick(&[Kill, Ambush, Drain]), pick(FAULTS)]
+}
+
+/// The workloads that can end although the last fault never does. `ReusedKeys` waits for retention, which needs a period
+/// without faults.
+fn workloads_without_calm() -> Vec<Workload> {
+    let mut workloads = WORKLOADS.to_vec();
+    workloads.retain(|workload| *workload != ReusedKeys);
+    workloads
 }
 
 fn faults_of_doubts() -> Vec<Fault> {
