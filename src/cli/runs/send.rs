@@ -207,7 +207,7 @@ impl Answer {
                 None if self.fail => OutcomeAnswer::Fail,
                 None => {
                     return Err(Failure::usage(
-                        "give the answer with --data JSON; for a call in doubt, give --assume JSON, --repeat or --fail",
+                        "give the answer with --data <JSON>; for a call in doubt, give --assume <JSON>, --repeat or --fail",
                     ));
                 }
             };
