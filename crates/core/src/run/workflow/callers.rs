@@ -221,6 +221,14 @@ impl Deciding<'_, '_> {
         }
     }
 
+    /// Wakes the suspended functions inside a dormant call that has just been sent again. A retry that assumes a result
+    /// lets such a function start before its caller, for which it may then have begun to wait.
+    pub(super) fn wake_inside(&mut self, call: StepIndex) -> Result<(), CutShort> {
+        let inside = self.run.called_in(call).into_iter();
+        let woken = Vec::from_iter(inside.filter_map(|inner| self.run.wake_up(inner)));
+        woken.into_iter().try_for_each(|fact| self.apply(fact))
+    }
+
     /// Whether `sent` has another input than the recorded call whose id it has taken. A call may do that after a
     /// person's answer `keep`, or with the option `if_changed: keep`.
     fn is_substitute(&self, call: StepIndex, sent: &Call) -> bool {

@@ -129,6 +129,7 @@ impl Deciding<'_, '_> {
                     self.run
                         .about(step, Event::CallRepeated { after: self.read() }),
                 )?;
+                self.wake_inside(step)?;
                 step
             }
             Some((earlier, call)) if call.stage == Stage::Dormant => {

@@ -77,6 +77,24 @@ fn a_workflow_waits_while_its_caller_is_held_and_follows_it_back() {
 }
 
 #[test]
+fn a_workflow_that_a_retry_has_reopened_goes_on_when_its_caller_repeats_the_call() {
+    let mut flow = called();
+    assert!(flow.may_run(INNER, "1"));
+    flow.say_as(INNER, json!({"calls": [once("p", "pay")]}));
+    flow.say(json!({"suspend": true}));
+    flow.turn([Input::Cancel]);
+    flow.report("order.child.1:code", Outcome::Aborted);
+    flow.turn([retry(json!({"assume": {"order.child.1.pay.1": 7}}))]);
+    // The assumed result lets the inner function start beside that of its caller.
+    assert_eq!(flow.started().len(), 2);
+    assert!(!flow.may_run(INNER, "2"));
+    flow.take_as("order", "2");
+    flow.say(json!({"calls": [call("cents")]}));
+    assert_eq!(flow.started(), [format!("{INNER}:code")]);
+    assert!(flow.may_run(INNER, "2"));
+}
+
+#[test]
 fn a_version_that_cannot_take_the_caller_over_holds_the_workflow() {
     let mut flow = called();
     assert!(!flow.may_run(INNER, "2"));
