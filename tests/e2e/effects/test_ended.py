@@ -87,6 +87,20 @@ def test_a_parent_goes_on_when_the_call_of_its_child_is_settled(node):
     assert (undos(bank, run), undos(bank, child)) == ({"booked:undo": "completed"}, {"pay:undo": "skipped"})
 
 
+def test_an_order_to_undo_a_completed_parent_is_refused_and_leaves_its_child_alone(node):
+    bank = Bank(node, reconcile="look_up")
+    inner = {"id": "inner", "plan": "paying", "child_runs": True, "on_error": "continue"}
+    run = bank.start(inner, plans={"paying": {"steps": [{**bank.step, "undo": UNDO}]}})
+    bank.end(error=BROKEN)
+    look_up = bank.take(bank.look_up)
+    child = look_up["run_id"]
+    node.api("DELETE", f"/runs/{child}")
+    node.until(run, "completed")
+    refused = undo_while_look_ups_find(bank, {"found": "receipt"}, lambda: node.ask("POST", f"/runs/{run}/undo"))
+    assert refused.status == 409
+    assert [wait["run_id"] for wait in bank.waits(ALL)] == [child]
+
+
 @pytest.mark.parametrize("result", [{}, {"error": BROKEN}])
 def test_a_call_without_reconcile_is_settled_in_an_open_run_and_in_an_ended_one(node, result):
     bank = Bank(node)

@@ -96,6 +96,8 @@ impl Router {
             let Some(run) = run.filter(|run| run.status().is_ended()) else {
                 continue;
             };
+            // An order to a completed run is for its own clean-ups, and does not reach its children.
+            let reaches_children = round.is_some() || run.status().is_reopenable();
             round.get_or_insert(run.round);
             let steps = run.calls_to_look_up_before_undo().into_iter();
             calls.extend(steps.filter_map(|step| {
@@ -106,8 +108,10 @@ impl Router {
                     finding: None,
                 })
             }));
-            let children = run.repeated_children(Repetition::Undo).into_iter();
-            unread.extend(children.map(|(_, child, _)| child));
+            if reaches_children {
+                let children = run.repeated_children(Repetition::Undo).into_iter();
+                unread.extend(children.map(|(_, child, _)| child));
+            }
         }
         if calls.is_empty() || !self.runtime.settles_ended_calls().await? {
             return Ok(None);
