@@ -112,13 +112,15 @@ class PayingWorld implements World {
     const given = this.requestAt(place)
     const equal = this.kept.get(given.claim) ?? []
     const isKept = (one: Kept) => one.state === 'read' || (one.state === 'open' && !one.signal?.aborted)
+    // An abort rejects the promise, but the call goes on, and its caller does not hear of its end.
+    const mayRun = (one: Kept) => one.state === 'open' || (one.state === 'over' && one.signal?.aborted)
     this.report('call', given, {
       op: node.op,
       ticks: node.ticks ?? 0,
       key: this.ctx.key,
       number: equal.length + 1,
       kept: equal.filter(isKept).length,
-      is_running: equal.some((one) => one.state === 'open'),
+      is_running: equal.some(mayRun),
     })
     const promise = this.make(node as PayingNode, given, signal)
     const kept: Kept = { state: 'open', signal }
