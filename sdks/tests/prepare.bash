@@ -123,12 +123,12 @@ prepare_hosts() {
 
 prepare_transactions() {
     local packages
-    packages=$(node_environment pg@8.23.1 @types/pg@8.23.1 @types/node@22.19.0)
+    packages=$(node_environment pg@8.23.1 @types/pg@8.23.1 @types/node@22.19.0 drizzle-orm@0.45.4 kysely@0.29.10)
     # Node 20 has no SQLite.
     PATH=$(conda_environment nodejs=22)/bin:$PATH
     transpile_sdk "$SDK_NODE_MODULES"
     ! is_full || add_typed_sdk
-    ln -sf "$packages"/node_modules/{pg,@types} "$SDK_NODE_MODULES"
-    cp "$sdks/tests/transactions/app.mjs" "$SDK_BUILD/installed"
+    ln -sf "$packages"/node_modules/{pg,drizzle-orm,kysely,@types} "$SDK_NODE_MODULES"
+    cp "$sdks"/tests/transactions/*.mjs "$SDK_BUILD/installed"
     esbuild --log-level=warning "$sdks/typescript/test/cases/world.ts" --outfile="$SDK_BUILD/installed/world.mjs"
 }
