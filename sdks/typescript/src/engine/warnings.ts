@@ -38,6 +38,8 @@ export const KINDS = [
   'over_budget',
   'skipped_clean_up',
   'joined_call',
+  'request_in_transaction',
+  'write_beside_transaction',
 ] as const
 
 /** The kind of a warning of a run. */

@@ -45,6 +45,8 @@ Kind = Literal[
     "over_budget",
     "skipped_clean_up",
     "joined_call",
+    "request_in_transaction",
+    "write_beside_transaction",
 ]
 
 standing: list[str] = []

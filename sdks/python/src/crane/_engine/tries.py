@@ -1,0 +1,84 @@
+"""The try of a transaction that the calling code belongs to.
+
+A transaction's function runs again after each rollback, and only its own writes are taken back. What it does beside
+them finds the try here: requests to Crane, and statements on other connections.
+"""
+
+import logging
+import threading
+from collections import Counter
+from collections.abc import Generator
+from contextlib import contextmanager
+from contextvars import ContextVar
+from typing import Any
+
+from .._support import frames
+from . import warnings
+from .identity import digest
+from .scope import current
+from .transaction_table import Row
+
+log = logging.getLogger("crane")
+
+current_try = ContextVar["Try | None"]("crane_try", default=None)
+"""Set in a transaction's function, and in the tasks, threads and jobs that it starts, even if those outlive it."""
+
+
+class Try:
+    """One call of a transaction's function."""
+
+    def __init__(self, row: Row, driver: object) -> None:
+        self.what = row.what
+        self.scope = current.get()
+        """The attempt of the step. An undo has none."""
+        self.driver = driver
+        """The driver's connection that has the transaction, until the function ends."""
+        self._reference = row.reference
+        self._counts = Counter[str]()
+        self._warned: set[str] = set()
+        self._lock = threading.Lock()
+
+    def next_key(self, content: bytes) -> str:
+        """The key of the next request with this content, which is the same in each try of the call."""
+        name = digest(self._reference, b"request", content)
+        with self._lock:
+            self._counts[name] += 1
+            return f"{name}.{self._counts[name]}"
+
+    def warn(self, kind: warnings.Kind, action: str, advice: str) -> None:
+        """Warns of what the function does, once for each place. An undo can only log that."""
+        if self.scope and self.scope.is_closed:
+            return
+        message = f"{self.what} {action} at {frames.users_place()}, {advice}"
+        if message not in self._warned:
+            self._warned.add(message)
+            if self.scope:
+                warnings.warn(self.scope, kind, message)
+            else:
+                log.warning("%s", message)
+
+
+@contextmanager
+def in_try(row: Row, driver: object) -> Generator[None, None, None]:
+    """Surrounds a call of the function, whose transaction is on the connection `driver`."""
+    token = current_try.set(own := Try(row, driver))
+    try:
+        yield
+    finally:
+        own.driver = None
+        current_try.reset(token)
+
+
+def carry(work: Any, /) -> None:
+    """Lets the method `run` of a new thread or a pool's job belong to the calling try. Neither inherits a context."""
+    own, method = current_try.get(), vars(work).get("run")
+
+    def run(*args: object) -> Any:
+        token = current_try.set(own)
+        try:
+            del work.run
+            return (method or work.run)(*args)
+        finally:
+            current_try.reset(token)
+
+    work.run = run

@@ -1,0 +1,67 @@
+// The try of a transaction that the calling code belongs to.
+//
+// A transaction's function runs again after each rollback, and only its own writes are taken back. What it does beside
+// them finds the try here: requests to Crane, and statements on other connections.
+
+import { AsyncLocalStorage } from 'node:async_hooks'
+import { storage } from '../support/context.js'
+import { usersPlace } from '../support/frames.js'
+import { hash } from './identity.js'
+import { currentScope, currentTool } from './scope.js'
+import { warn, type WarningKind } from './warnings.js'
+
+const tries = new AsyncLocalStorage<Try>()
+
+/** One call of a transaction's function. */
+export class Try {
+  /** Whether the function has not ended. */
+  isOpen = true
+  /** The context of its step or its undo. */
+  readonly task = storage.getStore()
+  #counts: Map<string, number> | undefined
+  #warned: Set<string> | undefined
+
+  constructor(
+    readonly what: string,
+    readonly reference: string | undefined,
+  ) {}
+
+  /** The key of the next request with this content, which is the same in each try of the call. */
+  nextKey(content: string): string {
+    const name = hash(`${this.reference}/${content}`)
+    const number = (this.#counts?.get(name) ?? 0) + 1
+    ;(this.#counts ??= new Map()).set(name, number)
+    return `${name}.${number}`
+  }
+
+  /** Warns of what the function does, once for each place. An undo can only log that. */
+  warn(kind: WarningKind, action: string, advice: string, place = usersPlace()): void {
+    const [scope, message] = [currentScope(), `${this.what} ${action} at ${place}, ${advice}`]
+    if (scope?.isOver || this.#warned?.has(message)) return
+    ;(this.#warned ??= new Set()).add(message)
+    if (scope) warn(scope, kind, message)
+    else currentTool()?.context.logger.warn(message)
+  }
+}
+
+/** Calls a transaction's function. It has no `reference` if it runs unprotected, as outside of workflows. */
+export async function inTry(what: string, reference: string | undefined, fn: () => unknown): Promise<unknown> {
+  const own = new Try(what, reference)
+  try {
+    return await tries.run(own, fn)
+  } finally {
+    own.isOpen = false
+  }
+}
+
+/** Whether the calling code belongs to the function of an open transaction. */
+export function isInTransaction(): boolean {
+  return !!tries.getStore()?.isOpen
+}
+
+/** The try of a protected transaction, also for code that its function has not awaited. */
+export function currentTry(): Try | undefined {
+  const own = tries.getStore()
+  // A library may call back another task's code in this context.
+  return own?.reference && own.task === storage.getStore() ? own : undefined
+}
