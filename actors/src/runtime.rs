@@ -1,6 +1,7 @@
 //! The typed handle of a node's supervision tree; it hides the actors from callers.
 
 mod caps;
+mod changed_values;
 mod checking;
 mod children;
 mod commands;

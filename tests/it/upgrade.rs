@@ -7,6 +7,7 @@
 
 mod applications;
 mod archive;
+mod changed_values;
 mod chats;
 mod customers;
 mod evaluations;

@@ -194,7 +194,9 @@ impl Runtime {
         match &mut message {
             RunMessage::Signal(signal) => self.check_and_complete(id, signal).await?,
             RunMessage::SettleLate(late) => hide_links(&mut late.output),
-            RunMessage::ClearRewind { .. } | RunMessage::StopTurn { .. } => {}
+            RunMessage::ClearRewind { .. }
+            | RunMessage::StopTurn { .. }
+            | RunMessage::ValueChanged { .. } => {}
         }
         if let RunMessage::Signal(signal) = &message
             && let Some(run) = Box::pin(self.answer_ended_call(id, signal)).await?
@@ -231,6 +233,7 @@ impl Runtime {
             sender,
             aliases,
             is_owner,
+            changed_value,
         } = IdentifiedSender::unpack(std::mem::take(&mut signal.sender));
         signal.sender = sender;
         let (sent, tools) = (signal.clone(), self.services.tools.current());
@@ -266,6 +269,12 @@ impl Runtime {
             let by = signal.by.as_deref();
             signal.sender.is_submitter = by.map(|by| people.include(by, &aliases));
         }
+        let for_run = IdentifiedSender {
+            sender: std::mem::take(&mut signal.sender),
+            changed_value,
+            ..IdentifiedSender::default()
+        };
+        signal.sender = for_run.pack();
         // Webhooks often contain the URL that they are sent to.
         hide_links(&mut signal.data);
         Ok(())

@@ -41,7 +41,7 @@ pub struct Sender {
     pub message: Option<Sent>,
 }
 
-/// A sender with all that its token says of it. The runtime needs that to check a decision; the run gets only `sender`.
+/// A sender with all that its token says of it. The runtime needs that to check a decision.
 #[doc(hidden)]
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct IdentifiedSender {
@@ -51,6 +51,8 @@ pub struct IdentifiedSender {
     pub aliases: Vec<Arc<str>>,
     /// Whether the sender owns an embedded node, and so may decide any approval.
     pub is_owner: bool,
+    /// The warning of a sender whose data arrives changed. The run gets this too.
+    pub changed_value: Option<Arc<str>>,
 }
 
 impl Sender {

@@ -4,7 +4,7 @@
 //!
 //! ```text
 //!   an entry, or a decision of the node ──> warnings_given ─┬─> the run's list, merged by kind and message
-//!   tools_unrecorded, calls_unmatched ──────────────────────┘
+//!   tools_unrecorded, calls_unmatched, value_changed ───────┘
 //! ```
 
 use std::borrow::Cow;
@@ -13,7 +13,7 @@ use std::sync::Arc;
 use serde::{Deserialize, Serialize};
 use strum::{IntoStaticStr, VariantNames};
 
-use crate::event::Event;
+use crate::event::{AddedEvent, Event};
 use crate::ids::Address;
 use crate::limits::{WARNING_BYTES, WARNING_KIND_BYTES};
 
@@ -217,7 +217,12 @@ impl Event {
                 steps,
                 quiet: false,
             } => Cow::Owned(vec![Warning::of_unmatched(steps)]),
-            _ => Cow::Borrowed(&[]),
+            _ => match self.added_event() {
+                Some(AddedEvent::ValueChanged { message }) => {
+                    Cow::Owned(vec![Warning::new(WarningKind::ChangedValue, &message)])
+                }
+                _ => Cow::Borrowed(&[]),
+            },
         }
     }
 }

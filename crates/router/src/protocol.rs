@@ -378,7 +378,8 @@ impl Request {
             Self::Message(
                 RunMessage::SettleLate(_)
                 | RunMessage::ClearRewind { .. }
-                | RunMessage::StopTurn { .. },
+                | RunMessage::StopTurn { .. }
+                | RunMessage::ValueChanged { .. },
             ) => true,
             // An answer to a particular step is applied only once, and so is a request with an idempotency key.
             Self::Message(RunMessage::Signal(signal)) => {

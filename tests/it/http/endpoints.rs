@@ -313,6 +313,13 @@ const ALL: &[(&str, &str, &str, &str, u16)] = &[
         r#"{"input":1}"#,
         200,
     ),
+    (
+        "POST",
+        "/work/{task}/changed-value",
+        "/work/TASK/changed-value",
+        r#"{"message":"why"}"#,
+        204,
+    ),
     ("POST", "/work/{task}/late", "/work/TASK/late", "{}", 200),
     (
         "POST",

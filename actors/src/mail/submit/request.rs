@@ -95,6 +95,10 @@ pub struct Terms {
     /// What the run inherits from the run that causes it.
     #[serde(skip_serializing_if = "Lineage::is_empty")]
     pub lineage: Lineage,
+    /// The warning of a sender whose input arrives changed, as [`crate::Runtime::changed_value`] returns it.
+    #[doc(hidden)]
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub changed_value: Option<std::sync::Arc<str>>,
 }
 
 /// A run that a node puts together. Its request has no prompt and no plan, so that earlier versions refuse it.
@@ -270,11 +274,12 @@ impl Request {
             canonical["derived"] = json!(fork);
         }
         if let Some(terms) = &self.terms {
-            // What is inherited does not count, since any other run or client may repeat the request.
+            // What is inherited and a warning do not count, since any other run or client may repeat the request.
             let mut terms = Terms::clone(terms);
             let people = terms.people.take();
             let lineage = std::mem::take(&mut terms.lineage);
-            if people.is_none() && lineage.is_empty() || terms != Terms::default() {
+            let is_warned = terms.changed_value.take().is_some();
+            if people.is_none() && lineage.is_empty() && !is_warned || terms != Terms::default() {
                 // The run's id already identifies the message, which may be repeated with another chat pass.
                 terms.message = None;
                 canonical["terms"] = json!(terms);

@@ -33,6 +33,7 @@ pub(crate) fn opening(
         .map_err(|problem| invalid("thread.key", problem))?;
     if let Some(terms) = &request.terms {
         opening.people.clone_from(&terms.people);
+        opening.changed_value.clone_from(&terms.changed_value);
         let now = services.clock.now();
         let at = terms.at.or(terms.delay.map(|delay| now.after(delay)));
         opening.at = at.filter(|at| *at > now);
@@ -64,6 +65,7 @@ pub(crate) fn opening(
     let is_needed = opening.thread.is_some()
         || opening.at.is_some()
         || opening.people.is_some()
+        || opening.changed_value.is_some()
         || rewound.is_some()
         || request_hash.is_some();
     Ok(is_needed.then(|| Box::new(opening)))

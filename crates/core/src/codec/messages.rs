@@ -8,6 +8,7 @@
 //! | a late output | 0 | the step | the answer `assume`, with the attempt and the output |
 //! | the clearing of a rewind | 1 | the name `rewind` | `null` |
 //! | the stop of a turn | 2 | the name `:stop` | `null`, or a list of `[step, attempt, event]` |
+//! | a changed result | 3 | the name `:changed` | `[step, message]` |
 //!
 //! The key of a user's signal is a hash, so it is none of these.
 
@@ -26,6 +27,8 @@ const CLEAR_KEY: u128 = 1;
 const CLEAR_NAME: &str = "rewind";
 const STOP_KEY: u128 = 2;
 const STOP_NAME: &str = ":stop";
+const CHANGED_KEY: u128 = 3;
+const CHANGED_NAME: &str = ":changed";
 
 /// The data of a late output.
 #[derive(Deserialize)]
@@ -82,6 +85,10 @@ impl RunMessage {
                 )
             }
             Self::ClearRewind { by } => carrier(CLEAR_KEY, named(CLEAR_NAME), Json::null(), by),
+            Self::ValueChanged { step, message } => {
+                let data = Json::from_value(&json!([step, message]));
+                carrier(CHANGED_KEY, named(CHANGED_NAME), data, None)
+            }
             Self::StopTurn { by, streamed } => {
                 let data = if streamed.is_empty() {
                     Json::null()
@@ -115,6 +122,12 @@ impl RunMessage {
                 streamed: Streamed::unpack_all(&signal.data),
                 by: signal.by,
             },
+            (Some(CHANGED_KEY), SignalTo::Name(name))
+                if **name == *CHANGED_NAME
+                    && let Ok((step, message)) = serde_json::from_str(signal.data.as_str()) =>
+            {
+                Self::ValueChanged { step, message }
+            }
             _ => Self::Signal(signal),
         }
     }
@@ -148,6 +161,13 @@ mod tests {
             (
                 RunMessage::ClearRewind { by: by.clone() },
                 r#"{"to":{"name":"rewind"},"data":null,"by":"anna","key":1,"kind":"any"}"#,
+            ),
+            (
+                RunMessage::ValueChanged {
+                    step: StepIndex(3),
+                    message: "why".into(),
+                },
+                r#"{"to":{"name":":changed"},"data":[3,"why"],"by":null,"key":3,"kind":"any"}"#,
             ),
             (
                 RunMessage::StopTurn {

@@ -1,13 +1,15 @@
 //! Encodes an [`IdentifiedSender`] as a [`Sender`], the type that a signal carries to the node that owns its run.
 //!
-//! The real groups are followed by `alias:NAME` for each alias, and by `owner:` for the owner of an embedded node. No
-//! real group has a colon, so an older node matches no approvers to these entries.
+//! The real groups are followed by `alias:NAME` for each alias, by `owner:` for the owner of an embedded node, and by
+//! `changed:MESSAGE` for the sender's warning. No real group has a colon, so an older node matches no approvers to
+//! these entries.
 
 use std::sync::Arc;
 
 use crate::approvers::{IdentifiedSender, Sender};
 
 const ALIAS: &str = "alias:";
+const CHANGED: &str = "changed:";
 const OWNER: &str = "owner:";
 
 impl IdentifiedSender {
@@ -20,6 +22,9 @@ impl IdentifiedSender {
         if self.is_owner {
             sender.groups.push(OWNER.into());
         }
+        if let Some(message) = self.changed_value {
+            sender.groups.push(format!("{CHANGED}{message}").into());
+        }
         sender
     }
 
@@ -28,11 +33,14 @@ impl IdentifiedSender {
         let is_owner = sender.groups.iter().any(|group| &**group == OWNER);
         let aliases = sender.groups.iter().filter_map(|it| it.strip_prefix(ALIAS));
         let aliases = aliases.map(Arc::from).collect();
+        let changed = sender.groups.iter().find_map(|it| it.strip_prefix(CHANGED));
+        let changed_value = changed.map(Arc::from);
         sender.groups.retain(|group| !group.contains(':'));
         Self {
             sender,
             aliases,
             is_owner,
+            changed_value,
         }
     }
 }
@@ -52,6 +60,7 @@ mod tests {
             },
             aliases: vec!["ada@example.com".into(), "urn:7".into()],
             is_owner: true,
+            changed_value: None,
         };
         let packed = identified.clone().pack();
         assert_eq!(

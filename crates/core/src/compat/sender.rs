@@ -12,6 +12,7 @@ impl Sender {
     #[must_use]
     pub fn with_marks(self, aliases: &[Arc<str>], is_owner: bool) -> Self {
         let identified = IdentifiedSender {
+            changed_value: None,
             sender: self,
             aliases: aliases.to_vec(),
             is_owner,

@@ -180,6 +180,9 @@ pub struct Opening {
     /// The hash of its request, if its first event has no room for all of it.
     #[doc(hidden)]
     pub request_hash: Option<crate::event::RequestHash>,
+    /// The warning of a sender whose input arrives changed.
+    #[doc(hidden)]
+    pub changed_value: Option<std::sync::Arc<str>>,
 }
 
 /// What a thread hands to a turn when the turn is admitted. The values are complete, never references to payloads.

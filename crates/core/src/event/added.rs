@@ -193,6 +193,12 @@ pub enum AddedEvent {
     },
     /// The answer of a model in a turn has this reasoning and these sources, which a chat may show.
     GroundsNoted(Arc<Grounds>),
+    /// The sender of the run's input, of the next signal or of the step's result has found that its value arrives
+    /// changed, so the run has the warning `changed_value`.
+    ValueChanged {
+        /// What changes, where, and what to do.
+        message: Arc<str>,
+    },
     /// The run keeps the hash of its request, to refuse another request with its idempotency key. A run has this event if
     /// another run has started it with a key that the SDK made.
     RequestHashed {

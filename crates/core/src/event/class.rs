@@ -54,6 +54,7 @@ impl AddedEvent {
             | Self::UndoOwedAgain { .. }
             | Self::PeopleNamed(_)
             | Self::RequestHashed { .. }
+            | Self::ValueChanged { .. }
             | Self::RunRewound(_)
             | Self::RewindCleared {}
             | Self::EarlierTurnsNamed { .. }

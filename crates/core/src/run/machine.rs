@@ -16,6 +16,7 @@ mod additions;
 pub(super) mod advance;
 mod announce;
 mod attempts;
+mod changed_values;
 pub(super) mod check;
 pub(super) mod context;
 mod decide;

@@ -58,6 +58,7 @@ const CHANGES: &[(&str, &str, Role)] = &[
     ("put", "/work/{task}/output", Role::Work),
     ("post", "/work/{task}/timeout", Role::Work),
     ("post", "/work/{task}/validated", Role::Work),
+    ("post", "/work/{task}/changed-value", Role::Work),
     ("post", "/work/{task}/late", Role::Work),
     ("put", "/admin/log-level", Role::Admin),
     ("post", "/admin/drain", Role::Admin),

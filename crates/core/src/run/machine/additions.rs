@@ -34,6 +34,7 @@ impl Run {
                 status == Some(StepStatus::Pending) && self.find(earlier.as_str()).is_some()
             }
             AddedEvent::SignalReturned {} => step.is_some_and(|step| self.may_return_signal(step)),
+            AddedEvent::ValueChanged { .. } => step.is_none() || status.is_some(),
             AddedEvent::OtherRunSeen(_) => status.is_some(),
             AddedEvent::CallSettledLate { .. }
             | AddedEvent::DoubtOutlivesRun {}
@@ -104,6 +105,9 @@ impl Run {
                 none => *none = Some(Box::new(people)),
             },
             AddedEvent::SignalNamed { name } => self.fold_signal_named(&name, record.seq),
+            AddedEvent::ValueChanged { message } => {
+                self.fold_value_changed(step, &message, record.seq)
+            }
             AddedEvent::CleanUpSet {} => self.fold_clean_up_set(step),
             AddedEvent::RunCleaningUp {} => self.fold_run_cleaning_up(),
             AddedEvent::BodyReturned { output } => {

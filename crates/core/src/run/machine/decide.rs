@@ -41,7 +41,7 @@ impl Run {
         match (self.phase, command) {
             // How a run begins.
             (Empty, Command::Submit(submission)) => self.submit(cx, *submission)?,
-            (Pending, Command::Open(opening)) => cx.decision.open(*opening),
+            (Pending, Command::Open(opening)) => self.take_opening(cx, *opening),
             (_, Command::Submit(_) | Command::Open(_)) => return self.refuse("submit"),
             (_, Command::Planning(call)) => self.planner_call(cx, call)?,
             (Pending, Command::Planned(result)) => self.planned(cx, result)?,
@@ -100,6 +100,7 @@ impl Run {
             (_, Command::Proxy(request)) => self.take_proxied(cx, &request),
             (_, Command::ReferenceRead(step)) => self.note_reference_of_tool(cx, step),
             (_, Command::Warn(code, warnings)) => self.warn(cx, code, &warnings),
+            (_, Command::ValueChanged { step, message }) => self.result_changed(cx, step, &message),
             (_, Command::VersionsServed(served)) => self.try_versions(cx, &served),
 
             // Its thread. In these commands, a turn is one run of the thread.
@@ -127,7 +128,7 @@ impl Run {
             },
 
             // What people ask of it.
-            (_, Command::Signal(signal)) => self.route_signal(cx, *signal)?,
+            (_, Command::Signal(signal)) => self.signal_with_warning(cx, *signal)?,
             (_, Command::Cancel) => self.request_cancel(cx)?,
             (_, Command::UndoAgain(late)) => self.undo_again(cx, &late)?,
             (_, Command::Control(control)) => self.control(cx, control)?,
@@ -204,7 +205,11 @@ impl Run {
     }
 
     /// Gives a signal to the call in doubt that it is about, or else to the waits of the run.
-    fn route_signal(&self, cx: &mut Context<'_>, signal: Signal) -> Result<(), Rejected> {
+    pub(super) fn route_signal(
+        &self,
+        cx: &mut Context<'_>,
+        signal: Signal,
+    ) -> Result<(), Rejected> {
         if let Some(step) = self.doubted_by(&signal) {
             return doubts::take_answer(self, cx, step, &signal);
         }

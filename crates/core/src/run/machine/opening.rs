@@ -3,15 +3,17 @@
 //! The first event of a run has the request. A delay, a thread, the people on whose behalf it runs, and a rewind that
 //! it inherits arrive separately, as an `Opening`. They are recorded in the same turn, before the run can start.
 
+use super::context::Context;
 use super::messages::Decision;
 use crate::approvers::People;
 use crate::concurrency::thread::Opening;
 use crate::event::{AddedEvent, Event};
+use crate::ids::StepIndex;
 use crate::run::Run;
 
 impl Decision {
     /// Adds the events for a new run's `Opening`.
-    pub(super) fn open(&mut self, opening: Opening) {
+    fn open(&mut self, opening: Opening) {
         if let hash @ Some(_) = opening.request_hash {
             self.note(AddedEvent::RequestHashed { hash });
         }
@@ -36,6 +38,14 @@ impl Decision {
 }
 
 impl Run {
+    /// Records a new run's `Opening`.
+    pub(super) fn take_opening(&self, cx: &mut Context<'_>, opening: Opening) {
+        if let Some(event) = self.value_changed(StepIndex(0), opening.changed_value.as_deref()) {
+            cx.note(event);
+        }
+        cx.decision.open(opening);
+    }
+
     /// Whether the run was created by a request with this hash, and not by another one with the same idempotency key.
     #[doc(hidden)]
     pub fn was_created_by(&self, hash: Option<u128>) -> bool {

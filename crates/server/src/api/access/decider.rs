@@ -43,11 +43,17 @@ impl Decider {
 
     /// The caller's groups and identity, in the form that is sent to the run.
     pub(in crate::api) fn sender(&self) -> Sender {
+        self.sender_with(None)
+    }
+
+    /// The same for a caller who may have found that its data arrives changed.
+    pub(in crate::api) fn sender_with(&self, changed_value: Option<std::sync::Arc<str>>) -> Sender {
         let sender = Sender {
             groups: self.groups().to_vec(),
             ..Sender::default()
         };
         let identified = IdentifiedSender {
+            changed_value,
             sender,
             aliases: self.caller.aliases().to_vec(),
             is_owner: self.caller.is_owner(),

@@ -140,6 +140,7 @@ const TABLE: &[(&str, &str, Need, Reach)] = &[
     ("PUT", "/work/{task}/output", WORK, Closed),
     ("POST", "/work/{task}/timeout", WORK, Closed),
     ("POST", "/work/{task}/validated", WORK, Closed),
+    ("POST", "/work/{task}/changed-value", WORK, Closed),
     ("POST", "/work/{task}/late", WORK, Closed),
     ("PUT", "/tools/{name}", WORK, Closed),
     ("POST", "/runs/{id}/erase", ADMIN, Closed),

@@ -1,6 +1,7 @@
 //! Runs: submitting, reading, changing, and sending them what they wait for.
 
 pub(super) mod bulk;
+mod changed_value;
 mod check;
 pub(in crate::api) mod commands;
 mod document;

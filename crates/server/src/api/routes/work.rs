@@ -2,6 +2,7 @@
 //! outputs, and the list of workers.
 
 mod calls;
+mod changed_value;
 mod declare;
 mod late;
 mod request;
@@ -41,6 +42,7 @@ use crate::token::role::Role;
 pub(in crate::api) fn routes() -> Routes {
     declare::routes()
         .merge(calls::routes())
+        .merge(changed_value::routes())
         .merge(late::routes())
         .merge(text::routes())
         .merge(validated::routes())

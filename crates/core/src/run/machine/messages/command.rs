@@ -132,6 +132,13 @@ pub enum Command {
         /// The texts so far. Only the run's actor has them, so it adds them just before the run decides.
         streamed: Vec<Streamed>,
     },
+    /// A worker has found that the result of a tool or a look-up arrives changed. It is never refused.
+    ValueChanged {
+        /// The step whose result it is.
+        step: StepIndex,
+        /// What changes, where, and what to do.
+        message: Arc<str>,
+    },
     /// The payloads that [`Effect::Load`](super::Effect::Load) has asked for, each under the hash of its reference.
     Loaded(Vec<Payload>),
     /// The messages that [`Effect::Recall`](super::Effect::Recall) has asked for, for this agent.
@@ -243,6 +250,13 @@ pub enum RunMessage {
         /// The operator, if they have a name.
         by: Option<Arc<str>>,
     },
+    /// As [`Command::ValueChanged`].
+    ValueChanged {
+        /// The step whose result it is.
+        step: StepIndex,
+        /// What changes, where, and what to do.
+        message: Arc<str>,
+    },
     /// As [`Command::StopTurn`].
     StopTurn {
         /// The name of the page's pass.
@@ -258,6 +272,7 @@ impl From<RunMessage> for Command {
             RunMessage::Signal(signal) => Self::Signal(signal),
             RunMessage::SettleLate(late) => Self::SettleLate(late),
             RunMessage::ClearRewind { by } => Self::ClearRewind { by },
+            RunMessage::ValueChanged { step, message } => Self::ValueChanged { step, message },
             RunMessage::StopTurn { by, streamed } => Self::StopTurn { by, streamed },
         }
     }

@@ -17,6 +17,7 @@ use crane_core::{Address, Json, RunId};
 use crane_router::ErrorKind;
 use serde_json::{Value, json};
 
+use super::changed_value;
 use super::commands::about;
 use super::people::person;
 use crate::api::access::decider::Decider;
@@ -43,6 +44,8 @@ use crate::token::role::Role;
             description = "A key of your choice. A repeated request with the same key counts once"),
         ("webhook-id" = Option<String>, Header, min_length = 1, max_length = 255, pattern = r"^[!-~]+$",
             description = "The same for services that send webhooks"),
+        ("Crane-Changed-Value" = Option<String>, Header,
+            description = "Gives the run the warning `changed_value` with this percent-encoded message, of which 2 KiB are kept. A repeated request may differ in it, and adds no warning"),
     ),
     request_body(content = Option<Value>, content_type = "application/json",
         description = "The data; without a body `{}`"),
@@ -72,6 +75,8 @@ pub(super) async fn post_signal(
             description = "A key of your choice. A repeated request with the same key counts once"),
         ("webhook-id" = Option<String>, Header, min_length = 1, max_length = 255, pattern = r"^[!-~]+$",
             description = "The same for services that send webhooks"),
+        ("Crane-Changed-Value" = Option<String>, Header,
+            description = "Gives the run the warning `changed_value` with this percent-encoded message, of which 2 KiB are kept. A repeated request may differ in it, and adds no warning"),
     ),
     request_body(content = Option<Value>, content_type = "application/json",
         description = "The data; without a body `{}`"),
@@ -99,6 +104,7 @@ async fn send_named(
 ) -> Result<Response, ApiError> {
     let caller = &decider.caller;
     let key = signal_key(request.headers(), &name)?;
+    let changed_value = changed_value::read(api, request.headers()).await?;
     let data = data(api, request).await?;
     let signal = Signal {
         to: SignalTo::Name(name.into()),
@@ -106,7 +112,7 @@ async fn send_named(
         by: caller.name.clone(),
         key,
         kind: kind(caller),
-        sender: decider.sender(),
+        sender: decider.sender_with(changed_value),
     };
     send(api, caller, run, signal, StatusCode::ACCEPTED).await
 }
@@ -176,6 +182,8 @@ pub(super) async fn post_reject(
         ("address" = String, Path, description = "The step, such as `question` or `order.3.question`"),
         ("since" = Option<String>, Query, format = DateTime,
             description = "The `since` of the wait: if the step has asked again, the response is a conflict"),
+        ("Crane-Changed-Value" = Option<String>, Header,
+            description = "Gives the run the warning `changed_value` with this percent-encoded message, of which 2 KiB are kept. A repeated request may differ in it, and adds no warning"),
     ),
     request_body(content = Option<Value>, content_type = "application/json",
         description = "The answer; without a body `{}`"),
@@ -191,13 +199,14 @@ pub(super) async fn post_answer(
     request: Request,
 ) -> Result<Response, ApiError> {
     let (caller, scope) = (&decider.caller, decider.scope.as_ref());
+    let changed_value = changed_value::read(&api, request.headers()).await?;
     let mut signal = Signal {
         to: receiver(step, &request)?,
         data: data(&api, request).await?,
         by: caller.name.clone(),
         key: None,
         kind: kind(caller),
-        sender: decider.sender(),
+        sender: decider.sender_with(changed_value),
     };
     let Some(scope) = scope.filter(|_| may_repeat_a_call(&signal.data)) else {
         return send(&api, caller, run, signal, StatusCode::OK).await;

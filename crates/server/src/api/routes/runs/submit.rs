@@ -18,8 +18,8 @@ use crane_core::run::view::draw_plan;
 use crane_core::{limits, plan};
 use crane_router::{RouteError, View};
 
-use super::message;
 use super::people::Askers;
+use super::{changed_value, message};
 use crate::api::access::bound::Scope;
 use crate::api::http::error::ApiError;
 use crate::api::http::{answer, body, key, query, trace};
@@ -50,6 +50,8 @@ const SHORTEST_WAIT: Duration = Duration::from_millis(1);
             description = "The run whose code makes this request. `not_submitter` excludes its people in the new run too"),
         ("Idempotency-Key" = Option<String>, Header, min_length = 1, max_length = 255, pattern = r"^[!-~]+$",
             description = "A key of your choice. A request with the same key and the same body returns the same run; with another body it is refused"),
+        ("Crane-Changed-Value" = Option<String>, Header,
+            description = "Gives the run the warning `changed_value` with this percent-encoded message, of which 2 KiB are kept. A repeated request may differ in it, and adds no warning"),
         ("traceparent" = Option<String>, Header,
             description = "W3C Trace Context; the run joins this trace, and passes it to tools and models"),
     ),
@@ -116,6 +118,9 @@ pub(super) async fn post_run(
         return Box::pin(plan_only(&api, &request, form == "graph")).await;
     }
     askers.add_to(&mut request, &api, scope.as_ref()).await?;
+    if let Some(message) = changed_value::read(&api, &parts.headers).await? {
+        request.terms.get_or_insert_default().changed_value = Some(message);
+    }
     let wait = wait.map(|wait| api.wait(wait));
     let accepted = api.node.router().route_submit_as(request, wait, view);
     Ok(respond(accepted.await?, created))
