@@ -83,6 +83,10 @@ pub enum WarningKind {
     SkippedCleanUp,
     /// A call is not made, but takes the outcome of an equal one that was dropped.
     JoinedCall,
+    /// A transaction's function has sent a request to Crane, which a rollback does not take back.
+    RequestInTransaction,
+    /// A transaction's function has written through another connection.
+    WriteBesideTransaction,
 }
 
 impl WarningKind {

@@ -21,6 +21,7 @@ import { type ChatPassOptions, passRequest, sendPass } from './passes.js'
 import { isYaml, readYaml, type YamlPlan } from './plans.js'
 import { seedOf, start } from './starter.js'
 import { listThreads, Thread, type ThreadFilter, type ThreadScope } from './thread-handles.js'
+import { cancel, keyFor } from './transaction-requests.js'
 
 const ENDED = ['completed', 'failed', 'cancelled']
 const LOOK_MS = { first: 2_000, longest: 30_000 }
@@ -253,6 +254,7 @@ export class Client extends Administration {
           'store the plan with putPlan(name, plan), then call submit({ planName: name, input, labels })',
       )
     }
+    key = keyFor('starts a run', yaml, key)
     return this.#json('POST', target, { yaml, key, seed: seedOf(yaml, key) })
   }
 
@@ -328,7 +330,7 @@ export class Client extends Administration {
 
   /** Cancels a run. Throws `ApiError` (409) if it has ended. */
   cancel(run: RunRef): Promise<Run> {
-    return this.#json('DELETE', runPath(run))
+    return cancel(this.#transport, runId(run))
   }
 
   /**
@@ -381,6 +383,7 @@ export class Client extends Administration {
   async fork(run: RunRef, { key, wait, refuseUnknownOutcomes, onBehalfOf, ...edits }: ForkOptions = {}): Promise<Run> {
     checkForkPlan(edits.plan)
     const data = { ...edits, ...guard(refuseUnknownOutcomes), on_behalf_of: onBehalfOf }
+    key = keyFor('forks a run', [runId(run), data], key)
     return this.#json('POST', runPath(run, 'fork') + query({ wait: duration(wait) }), { data, key })
   }
 
@@ -392,7 +395,8 @@ export class Client extends Administration {
 
   /** Starts the run that applies an action to all runs that match. Throws `ApiError` (409) unless `expect` do. */
   bulk(action: BulkAction, filter: BulkFilter, { expect, key, refuseUnknownOutcomes }: BulkOptions): Promise<Run> {
-    return this.#json('POST', '/runs/bulk', { data: { action, filter, expect, ...guard(refuseUnknownOutcomes) }, key })
+    const data = { action, filter, expect, ...guard(refuseUnknownOutcomes) }
+    return this.#json('POST', '/runs/bulk', { data, key: keyFor('starts a bulk action', data, key) })
   }
 
   /** Counts the runs that `bulk` would change. */
@@ -404,7 +408,10 @@ export class Client extends Administration {
   signal(run: RunRef, name: string, data: unknown = {}, options: { key?: string } = {}): Promise<RunSummary> {
     // Parsers of URLs drop these names from a path.
     const target = /^\.{0,2}$/.test(name) ? `${runPath(run, 'signals')}?name=${name}` : runPath(run, 'signals', name)
-    return this.#json('POST', target, { data, key: options.key ?? randomUUID() })
+    return this.#json('POST', target, {
+      data,
+      key: keyFor('sends a signal', [target, data], options.key) ?? randomUUID(),
+    })
   }
 
   /** Approves the step with this address. `input` replaces the arguments of an agent's call. */
@@ -626,6 +633,7 @@ export class Client extends Administration {
   }
 
   #start<D extends Pick<Submission, 'labels'>>(target: string, data: D, key: string | undefined): Promise<Run> {
+    key = keyFor('starts a run', [target, data], key)
     const seed = seedOf({ ...data, target, at: undefined }, key)
     const send = (labels?: Submission['labels']) =>
       this.#json<Run>('POST', target, { data: { ...data, labels }, key, seed })

@@ -6,9 +6,10 @@ import { canonical, hash } from '../engine/identity.js'
 import { referenceOf } from '../engine/references.js'
 import { currentScope, currentTool } from '../engine/scope.js'
 import { ApiError } from '../errors.js'
-import { path } from '../http/endpoint.js'
+import { jsonOf, path } from '../http/endpoint.js'
 import type { Transport } from '../http/transport.js'
 import type { Task } from '../protocol/messages.js'
+import { isTryKey } from './transaction-requests.js'
 
 type Labels = Record<string, string>
 
@@ -81,6 +82,9 @@ export async function start<T>(
   try {
     return await send(labels)
   } catch (error) {
+    // Equal requests can differ for the node, as in the ids of files that were uploaded again.
+    const equal = isTryKey(key) && runWithKey(error)
+    if (equal) return jsonOf(await transport.request('GET', path('runs', equal))) as T
     const earlier = task && (await labelsOfRun(transport, error))
     if (!earlier || !includes(earlier, given)) throw error
     // The node still compares the rest of the request.
@@ -122,11 +126,17 @@ function isUsedWithoutTenant(transport: Transport, key: string): Promise<boolean
   )
 }
 
+/** The id of the run that has the key, if that is why a request is refused. */
+function runWithKey(error: unknown): string | undefined {
+  const isReused = error instanceof ApiError && isReusedKey(error)
+  return isReused && typeof error.details.run_id === 'string' ? error.details.run_id : undefined
+}
+
 /** The labels of the run that has the key, if that is why a request is refused. */
 async function labelsOfRun(transport: Transport, error: unknown): Promise<Labels | undefined> {
-  const isReused = error instanceof ApiError && isReusedKey(error)
-  if (!isReused || typeof error.details.run_id !== 'string') return undefined
-  return transport.request('GET', `${path('runs', error.details.run_id)}?view=summary`).then(
+  const runId = runWithKey(error)
+  if (!runId) return undefined
+  return transport.request('GET', `${path('runs', runId)}?view=summary`).then(
     ({ json = {} }) => (json as { labels?: Labels }).labels ?? {},
     (problem: unknown) => (problem instanceof ApiError ? undefined : Promise.reject(problem)),
   )

@@ -13,6 +13,7 @@ import { isInTask, outside } from '../support/context.js'
 import type { RunRef } from './client.js'
 import { brief, recording, recordRequest, type RequestAttempt, type Verb } from './recorded-requests.js'
 import { callingTask, privateKey } from './starter.js'
+import { keyFor, withoutKey } from './transaction-requests.js'
 
 const PAGE = 100
 const STATE_WAIT = '10s'
@@ -119,8 +120,9 @@ export class Thread {
     const exact = exactJson(state ?? null)
     const input = { state: exact === undefined ? state : decode(exact) }
     const wait = isInTask() ? undefined : STATE_WAIT
+    const key = keyFor('sets the state of a thread', this.#named(input))
     return this.#request('state', input, async (ask, inStep) => {
-      const call = { data: { state: (inStep?.input ?? input).state }, key: inStep?.key ?? privateKey() }
+      const call = { data: { state: (inStep?.input ?? input).state }, key: inStep?.key ?? key ?? privateKey() }
       return kept(await ask<Run>('PUT', ['state'], { wait }, call), inStep)
     })
   }
@@ -137,10 +139,14 @@ export class Thread {
       const target = path('threads', name, ...segments) + query({ key, tenant, ...parameters })
       return json(await this.#connect(), method, target, call)
     }
-    const scope = recording()
-    if (!scope) return outside(() => send(ask)).then(read)
-    const named = { thread: name, key, tenant: this.#tenant, ...input }
+    const [scope, named, action] = [recording(), this.#named(input), WITHOUT_KEY[verb]]
+    const plain = () => outside(() => send(ask))
+    if (!scope) return (action ? withoutKey(action, named, plain) : plain()).then(read)
     return recordRequest(scope, VERBS[verb], named, (inStep) => send(ask, inStep), { read: (one) => read(one as J) })
+  }
+
+  #named(input: object): object {
+    return { thread: this.name, key: this.key, tenant: this.#tenant, ...input }
   }
 }
 
@@ -151,6 +157,8 @@ const VERBS = {
   erase: 'erase_thread',
   state: 'set_thread_state',
 } satisfies Record<string, Verb>
+
+const WITHOUT_KEY: Partial<Record<keyof typeof VERBS, string>> = { stop: 'stops a thread', erase: 'erases a thread' }
 
 /** Sends a request to a route below the thread's own. */
 type Ask = <T>(

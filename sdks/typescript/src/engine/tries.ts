@@ -6,7 +6,6 @@
 import { AsyncLocalStorage } from 'node:async_hooks'
 import { storage } from '../support/context.js'
 import { usersPlace } from '../support/frames.js'
-import { hash } from './identity.js'
 import { currentScope, currentTool } from './scope.js'
 import { warn, type WarningKind } from './warnings.js'
 
@@ -26,9 +25,8 @@ export class Try {
     readonly reference: string | undefined,
   ) {}
 
-  /** The key of the next request with this content, which is the same in each try of the call. */
-  nextKey(content: string): string {
-    const name = hash(`${this.reference}/${content}`)
+  /** The name of a request, with its number among the equal ones of this try. */
+  numbered(name: string): string {
     const number = (this.#counts?.get(name) ?? 0) + 1
     ;(this.#counts ??= new Map()).set(name, number)
     return `${name}.${number}`

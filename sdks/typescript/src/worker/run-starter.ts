@@ -19,7 +19,7 @@ import { refuseEarlyRun } from './child.js'
 import type { WorkerCore } from './core.js'
 import { Handle } from './run-handles.js'
 import { readResult } from './run-result.js'
-import { explainKey, headerKey, isDeclared, note, openRunAdvice, runWithSameFiles, submission } from './runs.js'
+import { explainKey, isDeclared, keyOf, note, openRunAdvice, runWithSameFiles, submission } from './runs.js'
 import type { ServerAccess } from './server-access.js'
 import { isWorkProcess } from './settings.js'
 import type { Brief } from './summaries.js'
@@ -43,11 +43,12 @@ export class RunStarter implements Starter {
       // The code behind this call expects a result, and so it must not run.
       return this.#onlyWork(() => this.core.serveUntilSignal(detached))
     }
-    const isNoted = isScript && !this.core.own && options.key === undefined
+    const given = keyOf(definition, input, options)
+    const isNoted = isScript && !this.core.own && given === undefined
     const server = await this.core.connect()
     const { embedded } = server
     const notes = isNoted ? embedded : undefined
-    const nextKey = () => headerKey(options) ?? (notes ? note(notes, definition, input, options) : privateKey())
+    const nextKey = () => given ?? (notes ? note(notes, definition, input, options) : privateKey())
     const [firstKey, calledAt, isTurn] = [nextKey(), Date.now(), !!definition.thread]
     return this.core.whileServing(definition, async () => {
       const mayJoin = notes?.resumed
@@ -96,9 +97,10 @@ export class RunStarter implements Starter {
     refuseInBuild(`a run of "${definition.name}"`)
     if (!isInTask() && !this.core.test) refuseEarlyRun(definition.name)
     definition = this.#latest(definition)
+    const key = keyOf(definition, input, options)
     const server = await this.core.connect()
     const submit = () =>
-      server.summaries.submit({ ...submission(definition, input, options), key: headerKey(options) ?? privateKey() })
+      server.summaries.submit({ ...submission(definition, input, options), key: key ?? privateKey() })
     const run = await this.#onceDeclared(server, definition, submit).catch((error) => explainKey(error, options))
     return this.#handle(server, definition, run.run_id, run)
   }

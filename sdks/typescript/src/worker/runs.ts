@@ -2,10 +2,12 @@
 
 import { relative } from 'node:path'
 import type { Submission } from '../client/client.js'
+import { keyFor } from '../client/transaction-requests.js'
 import { isReusedKey } from '../compat.js'
 import type { Embedded } from '../discovery/embedded.js'
 import { canonical, hash } from '../engine/identity.js'
 import { budgetOf } from '../engine/options.js'
+import { currentTry } from '../engine/tries.js'
 import { ApiError } from '../errors.js'
 import { type Connection, endpoints, path } from '../http/endpoint.js'
 import { Transport } from '../http/transport.js'
@@ -37,8 +39,14 @@ export function runWithSameFiles(error: unknown, input: unknown): string | undef
   return isConflict && typeof error.details.run_id === 'string' ? error.details.run_id : undefined
 }
 
+/** The key of a new run, if the user has given one or a transaction starts it. */
+export function keyOf(definition: Definition, input: unknown, options: RunOptions): string | undefined {
+  const given = headerKey(options)
+  return currentTry() ? keyFor('starts a run', submission(definition, input, options), given) : given
+}
+
 /** The user's key, or its hash if a header cannot carry it. */
-export function headerKey({ key }: RunOptions): string | undefined {
+function headerKey({ key }: RunOptions): string | undefined {
   if (key === undefined || /^[!-~]([ -~]{0,198}[!-~])?$/.test(key)) return key
   if (!key) throw new TypeError('invalid empty key; leave the option out for a new run each time')
   return `sha256:${hash(key)}`

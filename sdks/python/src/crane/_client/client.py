@@ -27,13 +27,14 @@ from .._model_proxy.unrecorded_io import report_io
 from .._serialization.values import Duration, Priority, duration, encode, present, start_time
 from .._workflow.files import File
 from ..models import BulkPreview, ChatPass, Event, FollowLink, ForkPreview, OpenWait, Run, RunSummary, Schedule, Score
-from . import passes, starter
+from . import passes, starter, transaction_requests
 from .administration import Administration
 from .follow_links import follow_link
 from .plans import YAML, Plan, YamlPlan, document, read_yaml
 from .streams import Progress, stream
 from .text import Delta, Message
 from .thread_handles import ThreadHandle
+from .transaction_requests import key_for
 
 
 @runtime_checkable
@@ -130,6 +131,7 @@ class Client(Administration):
                 f"cannot send {' and '.join(names)} with a plan in YAML; store the plan with put_plan(name, plan), "
                 "then call submit(plan_name=name, input=..., labels=...)"
             )
+        key = key_for("starts a run", body.decode(errors="replace"), key)
         seed = starter.seed(body, key)
         data, _ = await self._transport.request("POST", target, body, key=key, seed=seed, content_type=YAML)
         return Run.model_validate_json(data)
@@ -241,7 +243,7 @@ class Client(Administration):
 
     async def cancel(self, run: RunRef) -> Run:
         """Cancels a run. Raises `ApiError` (409) if it has ended."""
-        return Run.model_validate(await self._json("DELETE", _path(run)))
+        return Run.model_validate_json(await transaction_requests.cancel(self._transport, _id(run)))
 
     async def erase(self, run: RunRef) -> Run:
         """Erases an ended run for good, with its children, forks, deliveries and files. Needs the role `admin`.
@@ -327,6 +329,7 @@ class Client(Administration):
         body = _edits(
             plan, from_, input=input, labels=labels, **guard, **present(priority=priority, on_behalf_of=on_behalf_of)
         )
+        key = key_for("forks a run", [_id(run), json.loads(body)], key)
         return Run.model_validate(await self._json("POST", _path(run, "fork") + query, body, key))
 
     async def preview_fork(
@@ -360,6 +363,7 @@ class Client(Administration):
                 action=action, filter=filter, expect=expect, refuse_unknown_outcomes=refuse_unknown_outcomes or None
             )
         )
+        key = key_for("starts a bulk action", json.loads(body), key)
         return Run.model_validate(await self._json("POST", "/runs/bulk", body, key))
 
     async def preview_bulk(self, action: BulkAction, filter: Mapping[str, Any]) -> BulkPreview:
@@ -370,6 +374,7 @@ class Client(Administration):
     async def signal(self, run: RunRef, name: str, data: object = None, *, key: str | None = None) -> RunSummary:
         """Sends a signal, with `{}` unless `data` is given. Signals with the same `key` count once."""
         body = encode({} if data is None else data)
+        key = key_for("sends a signal", [_id(run), name, data], key)
         return RunSummary.model_validate(
             await self._json("POST", signal_path(_id(run), name), body, key or uuid.uuid4().hex)
         )
@@ -609,6 +614,7 @@ class Client(Administration):
         return Schedule.model_validate(await self._json("POST", path("plans", name, "resume")))
 
     async def _start(self, target: str, members: dict[str, Any], key: str | None) -> Run:
+        key = key_for("starts a run", [target, members], key)
         seed = starter.seed(target.encode() + encode(members | {"at": None}), key) if starter.running_task() else None
 
         async def send(labels: Mapping[str, str] | None) -> Any:

@@ -14,6 +14,8 @@ from .._engine.scope import current
 from .._errors import ApiError
 from .._http.endpoint import path
 from .._http.transport import Transport
+from .._serialization.values import encode, present
+from .transaction_requests import TryKey
 
 Labels = Mapping[str, str]
 
@@ -33,6 +35,26 @@ async def start(
     is_shared: bool,
 ) -> Any:
     """Returns what `send` makes of the new run's labels. `is_shared` tells whether the key is the user's."""
+    if not isinstance(key, TryKey):
+        return await _start(transport, send, given, key, is_shared)
+    try:
+        if key.former:
+            await _check_unused(transport, key.former, with_tenant(given))
+        return await _start(transport, send, given, key, is_shared=False)
+    except ApiError as error:
+        # Equal requests can differ for the node, as in the ids of files that were uploaded again.
+        if not (is_reused_key(error) and (run_id := error.details.get("run_id"))):
+            raise
+    return from_json((await transport.request("GET", path("runs", run_id)))[0])
+
+
+async def _start(
+    transport: Transport,
+    send: Callable[[Labels | None], Awaitable[Any]],
+    given: Labels | None,
+    key: str | None,
+    is_shared: bool,
+) -> Any:
     task, may_repeat = _starter()
     labels = _inherited(task, given or {}, is_shared) if task else given
     if task and task.get("tenant") and key and may_repeat and await _is_used_without_tenant(transport, key):
@@ -59,6 +81,8 @@ def seed(content: bytes, key: str | None, number: str | None = None) -> str | No
     Its id would not do, since the keys of steps may change owners after a restore. `key` is the user's, and `number`
     counts equal requests whose key is the same in each attempt.
     """
+    if isinstance(key, TryKey):
+        return key
     task, scope = running_task(), current.get()
     if not task or "call" not in task or (key and task["run_id"] not in key):
         return None
@@ -113,15 +137,24 @@ def _inherited(task: dict[str, Any], given: Labels, is_shared: bool) -> Labels:
 
 
 async def _is_used_without_tenant(transport: Transport, key: str) -> bool:
-    """Earlier releases have passed on no tenant, and a key counts within its tenant, so it would not find their run.
+    """Earlier releases passed on no tenant, and a key counts within its tenant, so it would not find their run."""
+    try:
+        await _check_unused(transport, key, None)
+    except ApiError:
+        return True
+    return False
+
+
+async def _check_unused(transport: Transport, key: str, labels: Labels | None) -> None:
+    """Raises `ApiError` (409) if a run of the tenant in `labels` has the key.
 
     The node looks for the key before it checks a request, so an empty plan asks for it and starts nothing.
     """
     try:
-        await transport.request("POST", "/runs", b'{"plan":{}}', key=key)
+        await transport.request("POST", "/runs", encode(present(plan={}, labels=labels or None)), key=key)
     except ApiError as error:
-        return error.status == 409
-    return False
+        if error.status == 409:
+            raise
 
 
 async def _labels_of_run(transport: Transport, error: ApiError) -> Labels | None:

@@ -16,8 +16,10 @@ from .._http.transport import Repeat, Transport
 from .._serialization.values import encode, present
 from .._support.blocking import finish
 from . import recorded_requests, starter
+from .transaction_requests import key_for, without_key
 
 _PAGE = 100
+_WITHOUT_KEY = {"stop_thread": "stops a thread", "erase_thread": "erases a thread"}
 
 
 class ThreadHandle:
@@ -77,7 +79,8 @@ class ThreadHandle:
         async def send() -> Any:
             scope = current.get()
             is_recorded = scope and scope.call and scope.call.form is recorded_requests.FORMS["set_thread_state"]
-            key = digest("", b"state", scope.key.encode()) if scope and is_recorded else uuid.uuid4().hex
+            key = digest("", b"state", scope.key.encode()) if scope and is_recorded else None
+            key = key_for("sets the state of a thread", self._named(body), key) or uuid.uuid4().hex
             wait = None if starter.running_task() else "10s"
             return await self._send("PUT", ("state",), body, idempotency_key=key, wait=wait)
 
@@ -94,12 +97,15 @@ class ThreadHandle:
     async def _once(
         self, name: recorded_requests.Name, input: dict[str, Any], request: Callable[[], Awaitable[Any]]
     ) -> Any:
+        input = self._named(input)
         if not (scope := recorded_requests.recording()):
-            return await request()
-        input = present(thread=self.name, key=self.key, tenant=self.tenant) | input
+            return await (without_key(_WITHOUT_KEY[name], input, request) if name in _WITHOUT_KEY else request())
         if self._blocks:
             return recorded_requests.block(scope, name, input, lambda: finish(request()))
         return await recorded_requests.wait(scope, name, input, request)
+
+    def _named(self, input: dict[str, Any]) -> dict[str, Any]:
+        return present(thread=self.name, key=self.key, tenant=self.tenant) | input
 
     async def _send(
         self,

@@ -11,7 +11,7 @@ from collections.abc import Callable
 from typing import Any
 
 from .._support import frames
-from . import callers
+from . import callers, tries
 from .options import Form
 from .scope import Scope, current, hosts, running_loop
 from .warnings import warn
@@ -82,9 +82,15 @@ def run_plainly(scope: Scope, what: str, problem: object) -> None:
 
 
 def note_starter(thread: threading.Thread, /) -> None:
-    """Notes which workflow starts a thread, so that an error of use in that thread finds its run."""
+    """Notes which workflow starts a thread, so that an error of use in that thread finds its run.
+
+    A thread that a transaction's function starts belongs to its try.
+    """
     if scope := current.get():
         _starters[thread] = weakref.ref(scope.attempt)
+    # The thread of a library's pool goes on to serve other callers.
+    if tries.current_try.get() and frames.runs_users_code(frames.caller(2)):
+        tries.carry(thread)
 
 
 def suspect() -> Scope | None:

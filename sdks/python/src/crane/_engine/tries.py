@@ -14,7 +14,6 @@ from typing import Any
 
 from .._support import frames
 from . import warnings
-from .identity import digest
 from .scope import current
 from .transaction_table import Row
 
@@ -29,18 +28,17 @@ class Try:
 
     def __init__(self, row: Row, driver: object) -> None:
         self.what = row.what
+        self.reference = row.reference
         self.scope = current.get()
         """The attempt of the step. An undo has none."""
         self.driver = driver
         """The driver's connection that has the transaction, until the function ends."""
-        self._reference = row.reference
         self._counts = Counter[str]()
         self._warned: set[str] = set()
         self._lock = threading.Lock()
 
-    def next_key(self, content: bytes) -> str:
-        """The key of the next request with this content, which is the same in each try of the call."""
-        name = digest(self._reference, b"request", content)
+    def numbered(self, name: str) -> str:
+        """The name of a request, with its number among the equal ones of this try."""
         with self._lock:
             self._counts[name] += 1
             return f"{name}.{self._counts[name]}"
@@ -71,13 +69,14 @@ def in_try(row: Row, driver: object) -> Generator[None, None, None]:
 
 def carry(work: Any, /) -> None:
     """Lets the method `run` of a new thread or a pool's job belong to the calling try. Neither inherits a context."""
-    own, method = current_try.get(), vars(work).get("run")
+    own, method = current_try.get(), work.run
 
     def run(*args: object) -> Any:
         token = current_try.set(own)
         try:
+            # Otherwise the two would keep each other in memory.
             del work.run
-            return (method or work.run)(*args)
+            return method(*args)
         finally:
             current_try.reset(token)
 

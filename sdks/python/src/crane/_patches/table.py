@@ -17,7 +17,7 @@ from collections.abc import Callable, Mapping
 from dataclasses import dataclass, field
 from types import ModuleType
 
-from .._engine import idle, pool_jobs, timers
+from .._engine import idle, pool_jobs, timers, tries
 from .._engine.scope import current
 from .._integrations import (
     aiohttp,
@@ -89,6 +89,11 @@ class Registration:
     """By the name of a library, what registers with it once the program has imported it. It may be called again."""
 
 
+def _is_in_workflow_or_undo() -> object:
+    """An undo that is a transaction has a try, but no scope. So has a thread that a transaction has started."""
+    return current.get() or tries.current_try.get()
+
+
 _CONNECTS = "It warns if a library connects to a model provider with an async HTTP client of its own."
 _ORDERS = "It gives `asyncio.as_completed` and the sets of `asyncio.wait` the same order in each replay."
 _QUERIES = "It warns of queries outside of steps."
@@ -134,8 +139,18 @@ TABLE: tuple[Patch | Registration, ...] = (
     Patch(
         ("threading",),
         When.WORKFLOWS,
-        "It notes which workflow starts a thread, so that a mistake in that thread is shown at its run.",
+        "It notes which workflow or transaction starts a thread, so that a mistake in that thread is shown at its run.",
         before={"Thread.start": pool_jobs.note_starter},
+        applies=_is_in_workflow_or_undo,
+    ),
+    Patch(
+        ("concurrent.futures.thread",),
+        When.WORKFLOWS,
+        "It notes which transaction gives a job to a thread pool, so that the job's requests are not repeated.",
+        # `ThreadPoolExecutor.submit` has another hook, and a function can have only one.
+        before={"_WorkItem.__init__": tries.carry},
+        needs=("_WorkItem.run",),
+        applies=tries.current_try.get,
     ),
     Patch(
         ("http.client",),

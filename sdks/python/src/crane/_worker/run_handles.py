@@ -10,7 +10,7 @@ from pydantic_core import from_json
 
 import crane
 
-from .._client import recorded_requests
+from .._client import recorded_requests, transaction_requests
 from .._client.follow_links import follow_link
 from .._client.streams import stream
 from .._client.text import Delta
@@ -103,7 +103,7 @@ class RunHandle(Generic[R]):
             return await recorded_requests.wait(
                 scope, "cancel_run", {"run": self.run_id}, lambda: _once_more(self.cancel())
             )
-        await (await self._launch.destination_async()).asynchronous.request("DELETE", path("runs", self.run_id))
+        await transaction_requests.cancel((await self._launch.destination_async()).asynchronous, self.run_id)
 
 
 class SyncRunHandle(Generic[R]):
@@ -163,7 +163,7 @@ class SyncRunHandle(Generic[R]):
 
     def cancel(self) -> None:
         """Cancels the run. Raises `ApiError` (409) if it has ended."""
-        cancel = functools.partial(self._launch.destination().blocking.request, "DELETE", path("runs", self.run_id))
+        cancel = functools.partial(transaction_requests.cancel, self._launch.destination().blocking, self.run_id)
         if scope := recorded_requests.recording():
             return recorded_requests.block(
                 scope, "cancel_run", {"run": self.run_id}, lambda: finish(_once_more(cancel()))
@@ -231,4 +231,5 @@ async def _get(transport: Transport, run_id: str) -> "crane.Run":
 
 async def _signal(transport: Transport, run_id: str, name: str, data: object, key: str | None) -> None:
     body = encode({} if data is None else data)
+    key = transaction_requests.key_for("sends a signal", [run_id, name, data], key)
     await transport.request("POST", signal_path(run_id, name), body, key=key or uuid.uuid4().hex)

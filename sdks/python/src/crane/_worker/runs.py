@@ -16,12 +16,13 @@ from pydantic_core import from_json
 
 import crane
 
-from .._client import passes, recorded_requests, starter
+from .._client import passes, recorded_requests, starter, transaction_requests
 from .._compat import is_reused_key
 from .._discovery.destination import Destination, destination_of
 from .._engine.identity import digest
 from .._engine.options import with_durations
 from .._engine.scope import Abandoned, current, running_loop
+from .._engine.tries import current_try
 from .._errors import ApiError, Error
 from .._http.endpoint import path
 from .._http.transfers import by_content
@@ -192,7 +193,12 @@ class Launch:
 
     def _key(self, content: str) -> _Key:
         """Every request has a key, so that it can be repeated. In a workflow, a replay has the same one."""
-        if key := self.options.get("key"):
+        key = self.options.get("key")
+        if current_try.get():
+            of_try = transaction_requests.start_key(content, from_json(self._body(b"{}", None)), key)
+            if of_try and not key:
+                return _Key(of_try, starter.seed(b"", of_try))
+        if key:
             # A header takes only visible ASCII.
             sent = key if re.fullmatch("[!-~]{1,255}", key) else digest("", b"key", key.encode(errors="surrogatepass"))
             return _Key(sent, starter.seed(b"", key))
@@ -285,7 +291,8 @@ class Launch:
         if name not in service.workflows:
             raise RuntimeError(f'"{name}" is no longer a workflow, since its module or cell has been executed again')
         # A web application must not answer a request with the run of one that it had before a restart.
-        node = destination.node if service.is_implicit and not self.options.get("key") and not current.get() else None
+        has_key = self.options.get("key") or current.get() or current_try.get()
+        node = destination.node if service.is_implicit and not has_key else None
         # A key belongs to one request, so other labels or another budget make another note.
         noted = digest(content, self._body(b"{}", None), b"")
         key = _Key(node.note(name, noted)) if node else self._key(content)
