@@ -7,7 +7,7 @@ It is also a fault to refund a claim that is not paid, if its step has a look-up
 """
 
 from collections import Counter
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Collection, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
 
 from workflows.oracle.ledger.excuses import AT_MOST_ONCE, Excuse, Payment, Reason, Warned, assign, is_within
@@ -165,9 +165,14 @@ class Books:
         if len(begun) < number and not begun & account.unsettled and self._wants_more(function, claim, kept):
             self.excuse(Excuse(Reason.KEPT, claim, by=function))
 
-    def workflow_called_again(self, function: str, call: str, kept: int, is_running: bool) -> None:
-        """The same for a workflow. If an equal call `is_running`, that may pay what it has not paid so far."""
-        paid = self.acknowledged(call)
+    def workflow_called_again(
+        self, function: str, call: str, kept: int, is_running: bool, other_forks: Collection[str] = ()
+    ) -> None:
+        """The same for a workflow. If an equal call `is_running`, that may pay what it has not paid so far.
+
+        What the runs in `other_forks` have paid was not paid by that call.
+        """
+        paid = [it for it in self.acknowledged(call) if not (is_running and it.run in other_forks)]
         if self._wants_more(function, call, kept):
             reason, guarded = Reason.KEPT, frozenset[str]()
         else:

@@ -27,12 +27,18 @@ class Operator:
     def __init__(self, stage: Stage, program: Node, books: Books, log: Callable[[str], None]) -> None:
         self.runs: list[str] = []
         """The program's own run, and then the others as they become known."""
+        self._forks = set[str]()
         self.done = Counter[str]()
         """The requests that the node has accepted, and those that a guard has refused."""
         self._stage = stage
         self._program = program
         self._books = books
         self._log = log
+
+    def runs_of_other_forks(self, run: str) -> set[str]:
+        """The forks that a run is no part of, with their children."""
+        forks = self._forks and self._forks - {top_of(self._stage, run)}
+        return {other for other in self.runs if forks and top_of(self._stage, other) in forks}
 
     def act(self, event: Node) -> None:
         """Carries out an event. A parent's retry may need that of its children first."""
@@ -178,7 +184,9 @@ class Operator:
         self._log(f"run {self.runs.index(run)}, {what}: {'accepted' if status < 300 else 'refused'} {about}".rstrip())
         if status < 300:
             is_old_fork = path == "/fork" and answer["run_id"] in self.runs
-            self.runs += [answer["run_id"]] if path == "/fork" and not is_old_fork else []
+            if path == "/fork" and not is_old_fork:
+                self.runs.append(answer["run_id"])
+                self._forks.add(answer["run_id"])
             self.done[what] += not is_old_fork
             return [] if is_old_fork else None
         details: dict[str, list[str]] = answer.get("details", {})

@@ -143,6 +143,15 @@ def test_workflow_that_has_not_paid_excuses_only_while_it_runs():
         assert unexcused(pay(books, A, ELSEWHERE)) == faults
 
 
+def test_payment_of_another_fork_does_not_stand_inside_a_running_workflow():
+    for forks, faults in [({"fork"}, []), (set(), [ELSEWHERE])]:
+        books = Books()
+        books.excuse(Excuse(Reason.FORKED_UNPAID, "", is_for_new_function=True))
+        pay(books, "fork/flow.pay.1")
+        books.workflow_called_again("top/flow", AROUND, kept=0, is_running=True, other_forks=forks)
+        assert unexcused(pay(books, A, ELSEWHERE)) == faults
+
+
 def test_payment_without_safeguard_excuses_only_the_next():
     assert unexcused(pay(pay(Books(), A, safeguard="none"), B, C)) == [C]
     assert unexcused(pay(pay(Books(), A), B, safeguard="none")) == [B]

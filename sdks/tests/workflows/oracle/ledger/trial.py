@@ -284,7 +284,8 @@ class _Trial:
             if is_latest:
                 self._books.step_called_again(function, claim, number, call["kept"])
         elif is_new or self._books.keeps_more(function, claim, call["kept"]):
-            self._books.workflow_called_again(function, claim, call["kept"], call["is_running"])
+            others = self._operator.runs_of_other_forks(function.partition("/")[0])
+            self._books.workflow_called_again(function, claim, call["kept"], call["is_running"], others)
 
     def _happen(self, event: Node) -> None:
         self._books.note_event(event["op"])
