@@ -49,7 +49,7 @@ class _StandIn(CallFailed):
     def __getattr__(self, name: str) -> Any:
         raise AttributeError(
             f'the {vars(self).get("type")} of step {vars(self).get("step")} has no "{name}" here, because the record '
-            "keeps only attributes that are plain JSON; catch it inside the step, and return or raise what you need"
+            "keeps only small attributes that are data; catch it inside the step, and return or raise what you need"
         )
 
 
@@ -244,7 +244,7 @@ def _nearest(
     elif own and (built := _build(own, data, message)):
         return built
     else:
-        data = {"attributes": data.get("attributes", {}), "bases": data.get("bases", ())}
+        data = {name: data[name] for name in ("attributes", "packed_attributes", "bases") if name in data}
     for cls in (
         own.__mro__ if own else map(_find, data.get("bases") or ["builtins.ExceptionGroup"] * ("members" in data))
     ):
@@ -275,11 +275,25 @@ def _remains(error: BaseException) -> dict[str, Any]:
     kept = {name: one for name, one in vars(error).items() if name != RECORDED and not not_plain(one, ())}
     small = {name: one for name, one in kept.items() if len(encode(one)) <= _TEXT_CHARACTERS}
     state: dict[str, Any] = {"attributes": small} if len(encode(small)) <= _DATA_BYTES // 2 else {}
+    if others := _packed_attributes(error, _DATA_BYTES // 2 - len(encode(state))):
+        state["packed_attributes"] = others
     with suppress(Exception):
         if not_plain(list(error.args), ()):
             given = {"packed_args": packing.pack(list(error.args), ()), "text": str(error)}
             return state | given if len(encode(given)) <= _DATA_BYTES // 4 else state
     return state
+
+
+def _packed_attributes(error: BaseException, room: int) -> dict[str, Any]:
+    """The small attributes that need their classes, such as an amount, an enum or a date."""
+    kept: dict[str, Any] = {}
+    for name, one in vars(error).items():
+        with suppress(Exception):
+            if not name.startswith("_") and not_plain(one, ()):
+                size = len(encode({name: (packed := packing.pack(one, ()))}))
+                if size <= min(room, _TEXT_CHARACTERS):
+                    kept[name], room = packed, room - size
+    return kept
 
 
 def _build(cls: type[Exception], data: dict[str, Any], message: str) -> Exception | None:
@@ -312,6 +326,10 @@ def _instance(cls: type[E], state: dict[str, Any]) -> E:
     base: Any = next(base for base in cls.__mro__ if base.__module__ == builtins.__name__)
     base.__init__(error, *state["args"])
     vars(error).update(state.get("attributes", {}))
+    for name, packed in state.get("packed_attributes", {}).items():
+        # Its class need not be loaded here.
+        with suppress(Exception):
+            vars(error)[name] = packing.unpack(packed)
     return error
 
 
