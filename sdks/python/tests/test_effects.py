@@ -87,7 +87,7 @@ def cycle() -> object:
 
 UNUSABLE: dict[str, tuple[Callable[[], object], str]] = {
     "object": (lambda: {"paid": [Receipt()]}, "output.paid[0] is a Receipt"),
-    "bytes": (lambda: {"pdf": b"\xff"}, "output.pdf has binary bytes; return them in base64"),
+    "bytes": (lambda: {"pdf": b"\xff"}, "output.pdf has binary bytes, which JSON cannot hold; use a crane.File"),
     "cycle": (cycle, "contains itself"),
     "serializer": (Fussy, "not now"),
     "iterator": (lambda: map(throw, [crane.Transient("not now")]), "not now"),

@@ -72,7 +72,7 @@ def verdict(hint: Any, value: object) -> dict[str, Any]:
     typed.__annotations__ = {"return": hint}
     step = step_of(crane.step(typed, reconcile=_nothing))
     assert step and step.source.look_up
-    answer = json.loads(step.source.look_up.verdict(value))
+    answer = json.loads(step.source.look_up.verdict(value, print))
     if "found" in answer:
         answer["found"] = step.source.returns.take(Mock(), json.dumps(answer["found"]).encode())
     return answer

@@ -234,7 +234,7 @@ def test_other_writers_of_an_instance_are_warned(caplog: pytest.LogCaptureFixtur
     for handle, what in ((buy.start(), 'workflow "flow_model"'), (keep.start(key), 'thread "keep"')):
         handle.result()
         assert f"{what} is changed again by its validators" in str(handle.get().warnings)
-    assert 'tool "tool_model" has the warning changed_value' in caplog.text
+    assert 'changed_value: the output of tool "tool_model" is changed again' in caplog.text
     assert "tool_hidden" not in caplog.text
 
 

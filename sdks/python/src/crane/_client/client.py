@@ -27,7 +27,7 @@ from .._model_proxy.unrecorded_io import report_io
 from .._serialization.values import Duration, Priority, duration, encode, present, start_time
 from .._workflow.files import File
 from ..models import BulkPreview, ChatPass, Event, FollowLink, ForkPreview, OpenWait, Run, RunSummary, Schedule, Score
-from . import passes, starter, transaction_requests
+from . import changed_values, passes, starter, transaction_requests
 from .administration import Administration
 from .follow_links import follow_link
 from .plans import YAML, Plan, YamlPlan, document, read_yaml
@@ -375,9 +375,9 @@ class Client(Administration):
         """Sends a signal, with `{}` unless `data` is given. Signals with the same `key` count once."""
         body = encode({} if data is None else data)
         key = key_for("sends a signal", [_id(run), name, data], key)
-        return RunSummary.model_validate(
-            await self._json("POST", signal_path(_id(run), name), body, key or uuid.uuid4().hex)
-        )
+        target, change = signal_path(_id(run), name), changed_values.of_data(f'the signal "{name}"', data)
+        summary, _ = await self._transport.request("POST", target, body, key=key or uuid.uuid4().hex, change=change)
+        return RunSummary.model_validate_json(summary)
 
     async def approve(
         self,
@@ -616,10 +616,12 @@ class Client(Administration):
     async def _start(self, target: str, members: dict[str, Any], key: str | None) -> Run:
         key = key_for("starts a run", [target, members], key)
         seed = starter.seed(target.encode() + encode(members | {"at": None}), key) if starter.running_task() else None
+        change = changed_values.of_input(members.get("input"))
 
         async def send(labels: Mapping[str, str] | None) -> Any:
             body = encode(members | present(labels=labels))
-            return json.loads((await self._transport.request("POST", target, body, key=key, seed=seed))[0])
+            run, _ = await self._transport.request("POST", target, body, key=key, seed=seed, change=change)
+            return json.loads(run)
 
         return Run.model_validate(await starter.start(self._transport, send, members.get("labels"), key, bool(key)))
 
@@ -652,8 +654,9 @@ class Client(Administration):
         query = _query(None, since=since.isoformat() if isinstance(since, datetime) else since)
         # Without `since`, the repeat of a request that has arrived could answer the step's next question.
         repeat = "auto" if since is None else "always"
+        change = changed_values.of_data(f"the answer to {step}", data)
         body, _ = await self._transport.request(
-            "POST", _path(run, "steps", step, verb) + query, encode(data), repeat=repeat
+            "POST", _path(run, "steps", step, verb) + query, encode(data), repeat=repeat, change=change
         )
         return RunSummary.model_validate_json(body)
 
@@ -665,6 +668,7 @@ class Client(Administration):
 def _edits(plan: Plan | None, from_: object, **others: object) -> bytes:
     if isinstance(plan, str | os.PathLike):
         raise TypeError("cannot fork with a plan in YAML; pass steps or a dictionary, or use `crane runs fork --plan`")
+    changed_values.of_input(others.get("input"))
     return encode({"plan": document(plan), "from": from_, **others})
 
 

@@ -15,7 +15,7 @@ from .._http.endpoint import path
 from .._http.transport import Repeat, Transport
 from .._serialization.values import encode, present
 from .._support.blocking import finish
-from . import recorded_requests, starter
+from . import changed_values, recorded_requests, starter
 from .transaction_requests import key_for, without_key
 
 _PAGE = 100
@@ -75,6 +75,7 @@ class ThreadHandle:
         It waits up to ten seconds for the turns before it, except inside a run, which may be one of them.
         """
         body = {"state": from_json(encode(state))}
+        changed_values.of_data(f'the state of thread "{self.name}"', state)
 
         async def send() -> Any:
             scope = current.get()

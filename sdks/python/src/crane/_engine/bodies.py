@@ -16,18 +16,15 @@ from .._protocol import verdicts
 from .._protocol.failures import Failure
 from .._protocol.tool_context import is_in_tool
 from .._protocol.traces import trace
-from .._serialization import frameworks, numbers
+from .._serialization import frameworks
 from .._serialization.outputs import Unwritable
-from .._serialization.shapes import dotted
 from .._serialization.values import encode_plain
 from .._support.detached import detached
-from . import around, drops, recorded_errors, recorded_inputs, running_steps
+from . import around, borders, drops, recorded_errors, recorded_inputs, running_steps
 from .attempt import Attempt
 from .call import Call
 from .changes import check_variables
 from .identity import refuse_coroutine
-from .lenient_outputs import Lenient
-from .recorded_outputs import Unfit
 from .scope import Abandoned, Scope, current, running_loop
 from .warnings import standing, warn
 
@@ -151,19 +148,13 @@ def _conclude(attempt: Attempt, value: object, error: BaseException | None) -> N
 
 def _output(attempt: Attempt, value: object) -> bytes:
     returns = attempt.definition.returns
-    if type(value) in returns.exact:
+    # Other text may have surrogates.
+    if type(value) in returns.exact and (not isinstance(value, str) or value.isascii()):
         return encode_plain(value)
     output = attempt.definition.output
     data = output.write(output.fitted(value))
-    try:
-        back = returns.read(data)
-        if output.restorer and (problem := Lenient(returns.what, output).validated_again(value, data)):
-            warn(attempt.root, "changed_value", f"the output of {returns.what} {problem}")
-        if (place := numbers.long_integer(data, ("output",))) and returns.read(numbers.as_stored(data)) != back:
-            warn(attempt.root, "changed_value", f"{dotted(place[:2])} of {returns.what} has {numbers.ADVICE}")
-    except Exception as error:
-        if isinstance(error, Unfit):
-            warn(attempt.root, "changed_value", f"the output of {returns.what} {error.advice}")
+    if change := borders.change(returns.what, ("output",), value, output, data, must_fit=True):
+        warn(attempt.root, "changed_value", change)
     return data
 
 

@@ -17,7 +17,7 @@ from .._serialization.frameworks import context_member, renew_interrupt
 from .._serialization.shapes import dotted
 from .._serialization.values import encode_plain
 from .._support import frames
-from . import around, bodies, dispatch, drops, interrupts, recorded_errors, unawaited
+from . import around, bodies, borders, dispatch, drops, interrupts, recorded_errors, unawaited
 from .call import Call, Hidden
 from .identity import Parameters, digest
 from .non_finite import with_words
@@ -51,6 +51,8 @@ def prepare(
         input = encode_plain(with_words(arguments, from_json(input)))
     if form.undo:
         form.serve_undo(scope)
+        taken = {name: one for name, one in arguments.items() if name in form.undo.parameters.names}
+        warn_of_change(scope, borders.input_change(f'the undo "{form.undo.name}"', taken, form.undo.hint))
     identity = digest(scope.id, form.stem, hashed)
     approve = form.question and form.question.option(scope, identity, {**parameters.defaults, **given})
     call_id_in = parameters.context_of(given) if form.names_call_id else None
@@ -68,6 +70,12 @@ def check_input(call: Call, input: bytes) -> Call:
         call.long_integer = f"{dotted(place[:2])} of {call.form.what} has {numbers.ADVICE}"
         warn(call.scope, "changed_value", f"{call.long_integer} (at {frames.users_place()})")
     return call
+
+
+def warn_of_change(scope: Scope, change: str | None) -> None:
+    """Gives the warning for an input that arrives changed, if `borders` has found one."""
+    if change:
+        warn(scope, "changed_value", f"{change} (at {frames.users_place()})")
 
 
 def is_async_code(scope: Scope) -> bool:

@@ -16,7 +16,7 @@ from pydantic_core import from_json, to_json
 
 from .._protocol.tool_context import Context
 from .._serialization.frameworks import Supplied, context_member, is_supplied, is_whole_state
-from .._serialization.values import encode, encode_plain
+from .._serialization.values import BINARY_BYTES, encode, encode_plain
 from .scope import current
 from .warnings import misused
 
@@ -178,7 +178,7 @@ class Parameters:
             if is_supplied(value):
                 return None
             kind = type(value).__name__
-            inside = "" if kind in str(error) else f" ({error})"
+            inside = "" if kind in str(error) and BINARY_BYTES not in str(error) else f" ({error})"
             problem = f'argument "{name}" of {self._what} is a {kind}, which has no JSON form{inside}'
             raise misused(TypeError(f"{problem}; {advice.replace('NAME', name)}")) from None
         for path in self.ignored_paths:

@@ -14,7 +14,7 @@ from typing import Any, cast
 
 from pydantic_core import from_json
 
-from .._serialization import frameworks, numbers
+from .._serialization import frameworks, numbers, table_rows
 from .._serialization.outputs import Unwritable
 from .._serialization.packing import Unpackable, fields, pack, unpack
 from .._serialization.plain import is_built_in, round_trip
@@ -83,6 +83,10 @@ class OfStep(Lenient):
     def _has_floats(self) -> bool:
         return bool(self._output) and "'float'" in repr(self._output.adapter.core_schema)
 
+    @functools.cached_property
+    def _has_rows(self) -> bool:
+        return bool(self._output) and table_rows.occur_in(self._output.layout)
+
     def _build(self, data: bytes, is_validated: bool) -> Any:
         value = super()._build(data, is_validated)
         return numbers.with_integers(value, from_json(data)) if self._has_floats else value
@@ -116,6 +120,11 @@ class OfStep(Lenient):
             return _framework_form(call, value) or data
         except Exception:
             return _framework_form(call, value) or self._keep_validated(call, value, data) or data
+        if self._has_rows and (row := table_rows.find(value, back, _ROOT)):
+            if packed := _packed(call, value):
+                return packed
+            _warn(call, f"comes back changed, because {general(row[0])} {row[1]}")
+            return data
         if _is_same_plain(value, back) or (place := _difference(value, back, _ROOT)) is None:
             call.body.read_back = (stored, back)
             return data
@@ -213,6 +222,11 @@ def of_step(what: str, described: Described) -> OfStep:
     except NameError as error:
         return OfStep(what, None, f"its return type cannot be read ({error}), so define that at the top of the module")
     return OfStep(what, None if hint is Any else output_of(hint))
+
+
+def is_packed(data: bytes) -> bool:
+    """Whether a recorded output names its classes."""
+    return data.startswith(_PACKED)
 
 
 def _warn(call: Call, text: str) -> None:

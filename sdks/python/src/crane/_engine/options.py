@@ -35,6 +35,8 @@ class _UndoTarget(Protocol):
     name: str
     parameters: "Parameters"
 
+    def hint(self, parameter: str, /) -> Any: ...
+
 
 class Retry(TypedDict, total=False):
     """How failed attempts are repeated, as in plans."""

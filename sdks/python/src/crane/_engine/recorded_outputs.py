@@ -68,6 +68,10 @@ class Returns:
         """Builds the value from a recorded output. Raises `TypeError` if it does not fit the type."""
         return self._build(data, is_validated=False)
 
+    def read_validated(self, data: bytes) -> Any:
+        """Like `read`, for a type with validators, as if those had already seen the value."""
+        return self._build(data, is_validated=True)
+
     def schema(self) -> dict[str, Any] | None:
         """The JSON Schema of the outputs that `read` takes; `None` if no type is declared."""
         return self._output and self._output.accepted

@@ -5,6 +5,7 @@ import time
 from collections.abc import AsyncGenerator, Callable, Iterable, Mapping
 from contextlib import suppress
 from typing import Literal
+from urllib.parse import quote
 
 from .._errors import ApiError, Error, StaleToken, Unreachable, is_retryable
 from .caller import Caller, caller
@@ -87,9 +88,15 @@ class Transport:
         deadline: float = math.inf,
         content_type: str = "application/json",
         repeat: Repeat = "auto",
+        change: str | None = None,
     ) -> tuple[bytes, dict[str, str]]:
-        """Returns body and headers of a successful response. Repeats only what cannot take effect twice."""
+        """Returns body and headers of a successful response. Repeats only what cannot take effect twice.
+
+        `change` says how the value in the body arrives changed, and becomes a warning of its run.
+        """
         headers = {"Content-Type": content_type} | ({} if key is None else {"Idempotency-Key": key})
+        if change:
+            headers["Crane-Changed-Value"] = quote(change, safe="", errors="replace")
         if method == "POST" and (starter := caller()) and starter.run_id:
             # A run that the request starts excludes the same people from its approvals as this one.
             headers["Crane-Started-By"] = starter.run_id
@@ -132,12 +139,13 @@ class Transport:
         *,
         key: str | None = None,
         seed: str | None = None,
+        change: str | None = None,
     ) -> bytes | None:
         """Like `request`, for a path with a parameter that older nodes refuse. `None` if this one does."""
         if time.monotonic() < self._refused.get((method, parameter), -math.inf):
             return None
         try:
-            return (await self.request(method, path, body, key=key, seed=seed))[0]
+            return (await self.request(method, path, body, key=key, seed=seed, change=change))[0]
         except ApiError as error:
             if (error.status, error.details.get("parameter")) != (400, parameter):
                 raise

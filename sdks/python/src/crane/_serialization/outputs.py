@@ -14,7 +14,7 @@ from pydantic_core import SchemaValidator, from_json
 
 from .shapes import Choice, Hidden, Items, Layout, Member, Path, Record, Shape, Values, dotted, is_instance
 from .validators import restoring_reader
-from .values import encode, is_secret, parts
+from .values import BINARY_BYTES, encode, is_secret, parts
 
 _STREAMS = (abc.Iterator, abc.Generator, abc.AsyncIterator, abc.AsyncIterable, abc.AsyncGenerator)
 # Pydantic does not know these, and would write their items by their own classes.
@@ -32,7 +32,9 @@ class Output:
     """The return type of a tool. One that pydantic cannot use counts as `Any`."""
 
     def __init__(self, hint: Any) -> None:
-        self.adapter = _adapter(_with_lists(_delivered(hint)))
+        delivered = _with_lists(_delivered(hint))
+        self.adapter = _adapter(delivered)
+        self.hint: Any = Any if self.adapter.core_schema["type"] == "any" else delivered
         self.layout = Layout(self.adapter.core_schema, is_output=True)
 
     @functools.cached_property
@@ -300,7 +302,7 @@ def _blame(value: object, error: Exception) -> str:
     else:
         return f"{dotted(path[:4])} contains itself, or is nested too deeply"
     if isinstance(value, bytes | bytearray):
-        return f"{dotted(path)} has binary bytes; return them in base64, as by base64.b64encode(data).decode()"
+        return f"{dotted(path)} {BINARY_BYTES}"
     if "Unable to serialize unknown type" in str(error):
         return f"{dotted(path)} is a {_name(value)}; return JSON values, models or dataclasses"
     return f"{dotted(path)} cannot be written: {error}"

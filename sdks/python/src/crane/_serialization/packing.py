@@ -18,7 +18,7 @@ from zoneinfo import ZoneInfo
 from pydantic import BaseModel, TypeAdapter
 
 from .._support.stored_names import stored_module
-from . import frameworks
+from . import frameworks, table_rows
 from .shapes import Path, dotted
 from .values import is_secret
 
@@ -107,6 +107,10 @@ def _content(cls: Any, value: Any, path: Path, keeps: Keeps | None) -> Any:
     if cls in _LISTINGS or (hasattr(cls, "_make") and tuple in cls.__mro__):
         return {"items": _items(value, path, keeps), "most": getattr(value, "maxlen", None)}
     if not hasattr(value, "__crane_json__") and (own := fields(value)) is not None:
+        if table_rows.is_row(value):
+            if problem := table_rows.problem(value, None):
+                raise Unpackable(f"{dotted(path)} {problem}")
+            own = table_rows.columns(value)
         given = sorted(value.model_fields_set) if isinstance(value, BaseModel) else None
         return {"fields": _members(value, own, path, keeps), "given": given}
     try:
@@ -151,6 +155,9 @@ def _built(cls: Any, content: Any) -> Any:
 def _record(cls: Any, content: dict[str, Any]) -> Any:
     """Leaves out validators and constructors, which have run when the original was made."""
     members = {name: unpack(item) for name, item in content["fields"].items()}
+    if table_rows.is_table(cls):
+        # Only its constructor makes it known to SQLAlchemy, and validates nothing.
+        return cls(**members)
     if issubclass(cls, BaseModel):
         model = cls.model_construct(_fields_set=set(content["given"]), **members)
         # The constructor prefers aliases, and one may be the name of another field.

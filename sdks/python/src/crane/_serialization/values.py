@@ -32,6 +32,8 @@ class Approvers(TypedDict, total=False):
 MASK = "**********"
 """What pydantic writes in place of a secret."""
 
+BINARY_BYTES = "has binary bytes, which JSON cannot hold; use a crane.File, or base64 for a few of them"
+
 _PART = r"([0-9]+(?:\.[0-9]+)?)(ms|s|m|h|d)"
 _UNITS = {"ms": 0.001, "s": 1, "m": 60, "h": 3600, "d": 86400}
 _SEQUENCES = (list, tuple, set, frozenset, deque)
@@ -79,6 +81,8 @@ def encode(value: object, serializer: Any = None) -> bytes:
     try:
         data = _encode(value, serializer)
     except ValueError as error:
+        if "invalid utf-8" in str(error).lower():
+            raise ValueError(f"it {BINARY_BYTES}") from None
         if "surrogates not allowed" not in str(error):
             raise
         return _encode(_repaired(value, set()), serializer)

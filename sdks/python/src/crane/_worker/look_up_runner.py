@@ -28,6 +28,7 @@ from .._support.detached import detached
 from .._support.thread_pool import ThreadPool
 from .._workflow import look_ups
 from .._workflow.tool import Tool
+from . import changed_results
 
 
 @dataclass(slots=True)
@@ -149,13 +150,14 @@ class LookUpRunner:
         else:
             raise Error(f'this worker has none for "{asked.get("step", served.name)}"; import its module at the start')
         invoke = functools.partial(look_up.invoke, arguments, context)
+        verdict = functools.partial(look_up.verdict, warn=functools.partial(changed_results.report, self._nodes, task))
 
         def in_thread() -> bytes:
             value = invoke()
-            return look_up.verdict(self._on_loop(look, None, lambda: value) if inspect.isawaitable(value) else value)
+            return verdict(self._on_loop(look, None, lambda: value) if inspect.isawaitable(value) else value)
 
         if look_up.is_async:
-            return look_up.verdict(self._on_loop(look, self._around(), invoke))
+            return verdict(self._on_loop(look, self._around(), invoke))
         return around.call(self._around(), in_thread)
 
     def _on_loop(self, look: _Look, manager: Around | None, begin: Callable[[], Any]) -> object:

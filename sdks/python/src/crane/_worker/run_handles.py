@@ -10,7 +10,7 @@ from pydantic_core import from_json
 
 import crane
 
-from .._client import recorded_requests, transaction_requests
+from .._client import changed_values, recorded_requests, transaction_requests
 from .._client.follow_links import follow_link
 from .._client.streams import stream
 from .._client.text import Delta
@@ -84,12 +84,15 @@ class RunHandle(Generic[R]):
 
     async def signal(self, name: str, data: object = None, *, key: str | None = None) -> None:
         """Sends a signal, with `{}` unless `data` is given. Signals with the same `key` count once."""
+        change = changed_values.of_data(f'the signal "{name}"', data)
+
+        async def send(data: object, key: str | None) -> None:
+            await _signal((await self._launch.destination_async()).asynchronous, self.run_id, name, data, key, change)
+
         if scope := recorded_requests.recording():
             input, sent = present(run=self.run_id, name=name, data=data, key=key), from_json(encode(data))
-            return await recorded_requests.wait(
-                scope, "signal_run", input, lambda: self.signal(name, sent, key=key or _step_key())
-            )
-        await _signal((await self._launch.destination_async()).asynchronous, self.run_id, name, data, key)
+            return await recorded_requests.wait(scope, "signal_run", input, lambda: send(sent, key or _step_key()))
+        await send(data, key)
 
     async def follow_link(
         self, *, ttl: Duration | None = None, answer: bool = False, steps: Sequence[str] | None = None
@@ -148,12 +151,15 @@ class SyncRunHandle(Generic[R]):
 
     def signal(self, name: str, data: object = None, *, key: str | None = None) -> None:
         """Sends a signal, with `{}` unless `data` is given. Signals with the same `key` count once."""
+        change = changed_values.of_data(f'the signal "{name}"', data)
+
+        def send(data: object, key: str | None) -> None:
+            finish(_signal(self._launch.destination().blocking, self.run_id, name, data, key, change))
+
         if scope := recorded_requests.recording():
             input, sent = present(run=self.run_id, name=name, data=data, key=key), from_json(encode(data))
-            return recorded_requests.block(
-                scope, "signal_run", input, lambda: self.signal(name, sent, key=key or _step_key())
-            )
-        finish(_signal(self._launch.destination().blocking, self.run_id, name, data, key))
+            return recorded_requests.block(scope, "signal_run", input, lambda: send(sent, key or _step_key()))
+        send(data, key)
 
     def follow_link(
         self, *, ttl: Duration | None = None, answer: bool = False, steps: Sequence[str] | None = None
@@ -229,7 +235,9 @@ async def _get(transport: Transport, run_id: str) -> "crane.Run":
     return crane.Run.model_validate_json((await transport.request("GET", path("runs", run_id)))[0])
 
 
-async def _signal(transport: Transport, run_id: str, name: str, data: object, key: str | None) -> None:
+async def _signal(
+    transport: Transport, run_id: str, name: str, data: object, key: str | None, change: str | None
+) -> None:
     body = encode({} if data is None else data)
     key = transaction_requests.key_for("sends a signal", [run_id, name, data], key)
-    await transport.request("POST", signal_path(run_id, name), body, key=key or uuid.uuid4().hex)
+    await transport.request("POST", signal_path(run_id, name), body, key=key or uuid.uuid4().hex, change=change)

@@ -37,7 +37,7 @@ from .._serialization.outputs import Unwritable
 from .._support import frames
 from .._support.thread_pool import ThreadPool
 from .._workflow.tool import Tool
-from . import validated
+from . import changed_results, validated
 from .look_up_runner import LookUpRunner
 
 log = logging.getLogger("crane")
@@ -71,6 +71,8 @@ class _Written:
     """An output as JSON."""
 
     data: bytes
+    # How it differs from what the tool has returned.
+    change: str | None
 
 
 class _Lapsed(Exception):
@@ -294,7 +296,10 @@ class Runner:
             self._watch(job)
             if job.text and (sent := job.text.sent) and not context.cancelled:
                 await asyncio.wrap_future(sent)
-        output = value.data if isinstance(value, _Written) else _write(job, tool, value).data
+        written = value if isinstance(value, _Written) else _write(job, tool, value)
+        if written.change and not context.cancelled:
+            await self._threads.run(functools.partial(changed_results.report, self._nodes, job.task, written.change))
+        output = written.data
         # A cancelled tool may return half of its work, which must not count.
         if context.cancelled:
             return self._keep_late(job, output)
@@ -462,9 +467,7 @@ def _write(job: _Job, tool: Tool[..., Any], value: object) -> _Written:
     fitted = tool.output.fitted(value)
     data = tool.output.write(fitted)
     losses.remember(job.context.run_id, tool.output, fitted, data)
-    if tool.output.restorer and (problem := tool.remote.returns.validated_again(value, data)):
-        log.warning('tool "%s" has the warning changed_value: its output %s', tool.name, problem)
-    return _Written(data)
+    return _Written(data, changed_results.of_tool(tool, job.task, value, data))
 
 
 def _is_once(tool: Tool[..., Any] | None) -> bool:

@@ -16,9 +16,10 @@ from pydantic_core import from_json
 
 import crane
 
-from .._client import passes, recorded_requests, starter, transaction_requests
+from .._client import changed_values, passes, recorded_requests, starter, transaction_requests
 from .._compat import is_reused_key
 from .._discovery.destination import Destination, destination_of
+from .._engine import borders
 from .._engine.identity import digest
 from .._engine.options import with_durations
 from .._engine.scope import Abandoned, current, running_loop
@@ -59,6 +60,14 @@ class _Key(NamedTuple):
     seed: str | None = None
 
 
+class _Input(NamedTuple):
+    """The input of a new run, its digest, and the warning if it arrives changed."""
+
+    data: bytes
+    content: str
+    change: str | None
+
+
 class Launch:
     """A workflow with the options of its runs."""
 
@@ -80,7 +89,7 @@ class Launch:
         asked = datetime.now(timezone.utc)
         with serving(self.worker) as service:
             destination = service.ready.result()
-            return finish(self._run(service, destination, destination.blocking, *input, asked))
+            return finish(self._run(service, destination, destination.blocking, input, asked))
 
     async def run_async(self, args: _Arguments, kwargs: dict[str, Any]) -> Any:
         """Like `run`."""
@@ -90,19 +99,19 @@ class Launch:
         asked = datetime.now(timezone.utc)
         async with serving_async(self.worker) as service:
             destination = await _ready(service)
-            return await self._run(service, destination, destination.asynchronous, *input, asked)
+            return await self._run(service, destination, destination.asynchronous, input, asked)
 
     def start(self, args: _Arguments, kwargs: dict[str, Any]) -> SyncRunHandle[Any]:
         """Returns the handle of a new run."""
         input = self._input(args, kwargs, waits=False)
         if self._only_serves() and not current.get():
             self._serve_and_exit()
-        destination, key = self.destination(), self._key(input[1])
+        destination, key = self.destination(), self._key(input.content)
         if not (scope := recorded_requests.recording()):
-            return SyncRunHandle(self, finish(self._start(destination, destination.blocking, input[0], key)))
-        shown = self._shown(input[0])
+            return SyncRunHandle(self, finish(self._start(destination, destination.blocking, input, key)))
+        shown = self._shown(input.data)
         run_id = recorded_requests.block(
-            scope, "start_run", shown, lambda: finish(self._start(destination, destination.blocking, input[0], key))
+            scope, "start_run", shown, lambda: finish(self._start(destination, destination.blocking, input, key))
         )
         return SyncRunHandle(self, run_id)
 
@@ -112,12 +121,12 @@ class Launch:
         if self._only_serves() and not current.get():
             await self._serve_and_exit_async()
         destination = await self.destination_async()
-        key = self._key(input[1])
+        key = self._key(input.content)
         if not (scope := recorded_requests.recording()):
-            return RunHandle(self, await self._start(destination, destination.asynchronous, input[0], key))
-        shown = self._shown(input[0])
+            return RunHandle(self, await self._start(destination, destination.asynchronous, input, key))
+        shown = self._shown(input.data)
         run_id = await recorded_requests.wait(
-            scope, "start_run", shown, lambda: self._start(destination, destination.asynchronous, input[0], key)
+            scope, "start_run", shown, lambda: self._start(destination, destination.asynchronous, input, key)
         )
         return RunHandle(self, run_id)
 
@@ -131,6 +140,7 @@ class Launch:
                 "set a budget or a timeout in the workflow's decorator"
             )
         fixed, _ = self.definition.parameters.encode(dict(input or {}), _ADVICE)
+        self._change(input or {})
         labels = {**(self.options.get("labels") or {}), **(labels or {})}
         person = self.options.get("on_behalf_of") if person is None else person
         return passes.request(self.definition.name, from_json(fixed), labels, person, *rest)
@@ -154,7 +164,7 @@ class Launch:
         if self.definition.has_thread and starter.running_task():
             raise only_started(self.definition.name)
 
-    def _input(self, args: _Arguments, kwargs: dict[str, Any], waits: bool) -> tuple[bytes, str]:
+    def _input(self, args: _Arguments, kwargs: dict[str, Any], waits: bool) -> _Input:
         name = self.definition.name
         child.refuse_run(name)
         if waits:
@@ -169,8 +179,14 @@ class Launch:
         if unused := self.options.keys() - set(_OPTIONS):
             raise TypeError(f'"{min(unused)}" is not an option of a run; use {", ".join(_OPTIONS[:-1])} or at')
         parameters = self.definition.parameters
-        input, hashed = parameters.encode(parameters.bind(args, kwargs), _ADVICE)
-        return input, digest("", name.encode(), by_content(hashed))
+        input, hashed = parameters.encode(given := parameters.bind(args, kwargs), _ADVICE)
+        return _Input(input, digest("", name.encode(), by_content(hashed)), self._change(given))
+
+    def _change(self, given: Mapping[str, Any]) -> str | None:
+        definition = self.definition
+        if "changed_value" in definition.quiet:
+            return None
+        return changed_values.reported(borders.input_change(definition.returns.what, given, definition.hint))
 
     def _shown(self, input: bytes) -> dict[str, Any]:
         """The input of the call with which a workflow starts a run."""
@@ -207,7 +223,7 @@ class Launch:
             return _Key(key, starter.seed(content.encode(), None, key.rpartition(".")[2]))
         return _Key(uuid.uuid4().hex, starter.seed(content.encode(), None))
 
-    async def _start(self, destination: Destination, transport: Transport, input: bytes, key: _Key) -> str:
+    async def _start(self, destination: Destination, transport: Transport, input: _Input, key: _Key) -> str:
         run = await self._once_declared(destination, transport, lambda: self._submit(transport, "", input, None, key))
         return run["run_id"]
 
@@ -237,23 +253,27 @@ class Launch:
         return response
 
     async def _submit(
-        self, transport: Transport, query: str, input: bytes, group: str | None, key: _Key, is_noted: bool = False
+        self, transport: Transport, query: str, input: _Input, group: str | None, key: _Key, is_noted: bool = False
     ) -> dict[str, Any]:
         short = f"/runs{query}{'&' if query else '?'}view=summary"
         sent, seed = key
 
         async def send(labels: Mapping[str, str] | None) -> Any:
-            body = self._body(input, group, labels)
-            summary = await transport.request_if_known("view", "POST", short, body, key=sent, seed=seed)
-            return from_json(
-                summary or (await transport.request("POST", f"/runs{query}", body, key=sent, seed=seed))[0]
-            )
+            body = self._body(input.data, group, labels)
+            headers: dict[str, Any] = {"key": sent, "seed": seed, "change": input.change}
+            summary = await transport.request_if_known("view", "POST", short, body, **headers)
+            return from_json(summary or (await transport.request("POST", f"/runs{query}", body, **headers))[0])
 
         try:
             return await starter.start(transport, send, self.options.get("labels"), sent, bool(self.options.get("key")))
         except ApiError as error:
             # The program has uploaded the same files again, and they have got new ids.
-            if error.status == 409 and is_noted and b'"$file"' in input and (run_id := error.details.get("run_id")):
+            if (
+                error.status == 409
+                and is_noted
+                and b'"$file"' in input.data
+                and (run_id := error.details.get("run_id"))
+            ):
                 return from_json((await transport.request("GET", path("runs", run_id) + "?view=summary"))[0])
             # The server names a header that the caller has never seen.
             if is_reused_key(error) and (given := self.options.get("key")):
@@ -283,8 +303,7 @@ class Launch:
         service: Service,
         destination: Destination,
         transport: Transport,
-        input: bytes,
-        content: str,
+        input: _Input,
         asked: datetime,
     ) -> Any:
         name = self.definition.name
@@ -294,8 +313,8 @@ class Launch:
         has_key = self.options.get("key") or current.get() or current_try.get()
         node = destination.node if service.is_implicit and not has_key else None
         # A key belongs to one request, so other labels or another budget make another note.
-        noted = digest(content, self._body(b"{}", None), b"")
-        key = _Key(node.note(name, noted)) if node else self._key(content)
+        noted = digest(input.content, self._body(b"{}", None), b"")
+        key = _Key(node.note(name, noted)) if node else self._key(input.content)
         with Outcome(self.definition, service, destination, transport) as outcome:
             # A run that is joined says so before its steps write anything.
             may_join = node is not None and node.is_resumed

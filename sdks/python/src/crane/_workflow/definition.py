@@ -5,6 +5,7 @@ import re
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from typing import Any, Literal, TypedDict, get_args
 
+from .._engine import borders
 from .._engine.attempt import Attempt
 from .._engine.options import Names, check, names, with_durations
 from .._engine.recorded_outputs import Returns
@@ -119,6 +120,7 @@ class Definition(Tool[..., Any]):
         self.has_thread = "thread" in own
         self.thread_name: str = own.get("thread", {}).get("name", self.name)
         self.returns = Returns(f'workflow "{self.name}"', self.output)
+        self._warn_of_changed_input(dict[str, Any](own.get("schedule") or ()).get("input"))
         frames.adopt(function)
         self.takes_context = bool(self._contexts)
         if self.is_generator:
@@ -142,6 +144,12 @@ class Definition(Tool[..., Any]):
             log.warning(
                 'workflow "%s" at %s has the warning constant_key: %s', self.name, frames.users_place(), problem
             )
+
+    def _warn_of_changed_input(self, input: Any) -> None:
+        """The node makes the runs of a schedule, so no request of this program could carry their warning."""
+        is_wanted = hasattr(input, "items") and "changed_value" not in self.quiet
+        if is_wanted and (change := borders.input_change(self.returns.what, input, self.hint)):
+            log.warning("the schedule at %s has the warning changed_value: %s", frames.users_place(), change)
 
     def _is_context(self, parameter: inspect.Parameter, hint: Any) -> bool:
         if super()._is_context(parameter, hint):

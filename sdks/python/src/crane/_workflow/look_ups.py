@@ -13,7 +13,7 @@ from typing import Any, cast
 
 from pydantic_core import from_json
 
-from .._engine import lenient_outputs, recorded_errors
+from .._engine import borders, calls, lenient_outputs, recorded_errors
 from .._engine.identity import Parameters
 from .._engine.origins import place_of
 from .._engine.recorded_outputs import Returns, typed
@@ -62,8 +62,11 @@ class LookUp:
         """Calls the function with those arguments of the call that it names."""
         return stubbed(self)(**self._caller.among(arguments) | dict.fromkeys(self._contexts, context))
 
-    def verdict(self, value: object) -> bytes:
-        """The output of a task whose function has returned this. Whatever is unclear decides nothing."""
+    def verdict(self, value: object, warn: Callable[[str], None]) -> bytes:
+        """The output of a task whose function has returned this. Whatever is unclear decides nothing.
+
+        `warn` gets the message for a result that arrives changed.
+        """
         if isinstance(value, NoEffect):
             return encode({"no_effect": _short(verdicts.describe(value))})
         if isinstance(value, Permanent):
@@ -80,10 +83,15 @@ class LookUp:
                 return b'{"found":null}'
             advice = "return True, since the call has no result"
         try:
-            return b'{"found":%b}' % self._returns.found(value, self._may_pack)
+            found = self._returns.found(value, self._may_pack)
         except Exception as error:
             problem = f"the look-up has returned a {type(value).__name__} that does not fit {self._what}"
             return unclear(f"{problem}; {advice} ({str(error).partition('. It was recorded')[0]})")
+        if not lenient_outputs.is_packed(found):
+            hint = _hint(self._target, "return")
+            if change := borders.change(self._caller.what, ("output",), value, hint, found):
+                warn(change)
+        return b'{"found":%b}' % found
 
     @functools.cached_property
     def _returns(self) -> lenient_outputs.OfStep:
@@ -148,10 +156,16 @@ class StepLookUp(LookUp):
                     "a plain argument or by crane.current().reference"
                 )
             )
+        if scope := current.get():
+            taken = {name: given[name] for name in self._caller.among(recorded)}
+            calls.warn_of_change(scope, borders.input_change(self._caller.what, taken, self._hint))
 
     def _type(self, name: str) -> Returns:
+        return typed(f'argument "{name}"', self._hint(name))
+
+    def _hint(self, name: str) -> Any:
         own = _hint(self._caller.described, name)
-        return typed(f'argument "{name}"', _hint(self._target, name) if own is Any else own)
+        return _hint(self._target, name) if own is Any else own
 
     def _rival(self, name: str) -> str | None:
         """Where another step of this name is defined with another look-up."""

@@ -5,7 +5,7 @@ from typing import TYPE_CHECKING, Any, cast
 
 from pydantic_core import from_json
 
-from .._engine import calls
+from .._engine import borders, calls
 from .._engine.call import Call
 from .._engine.identity import Unlisted, canonical, digest
 from .._engine.lenient_outputs import Lenient
@@ -51,7 +51,11 @@ class Remote:
         args = tuple(one for one in args if not isinstance(one, Unlisted | Context))
         kwargs = {name: one for name, one in kwargs.items() if not isinstance(one, Unlisted | Context)}
         parameters = self._tool.parameters
-        return calls.prepare(scope, self.form, parameters, parameters.bind(args, kwargs), self.returns, _ADVICE)
+        given = parameters.bind(args, kwargs)
+        call = calls.prepare(scope, self.form, parameters, given, self.returns, _ADVICE)
+        if not call.long_integer:
+            calls.warn_of_change(scope, borders.input_change(self.form.what, given, self._tool.hint))
+        return call
 
     def call(self, scope: Scope, args: tuple[Any, ...], kwargs: dict[str, Any]) -> Any:
         """Calls it as its own kind of function: one with `async` returns a coroutine."""
@@ -90,4 +94,7 @@ def named(
     approve = form.question and form.question.option(scope, identity, dict(cast(Any, input)))
     members = form.members(b"input", written, from_json(written) if form.undo else {}, approve=approve)
     call = Call(scope, form, identity, members, typed(form.what, output))
+    # A model reads its input as text.
+    if target not in ("llm", "agent"):
+        calls.warn_of_change(scope, borders.change(form.what, ("input",), input, borders.UNKNOWN))
     return calls.check_input(call, written)

@@ -79,6 +79,10 @@ class StepUndo:
         if _computed(step.settings.get("approve")):
             raise _has_function(step, "remove `when` to ask for every undo and give `text` and `files` as values")
 
+    def hint(self, parameter: str) -> Any:
+        """The type by which an argument is read."""
+        return self.parameters.hint(parameter) if parameter in self.parameters.names else Any
+
     def serve(self, scope: Scope) -> None:
         """Has the workflow's worker serve the step."""
         _serve(self._step, scope)

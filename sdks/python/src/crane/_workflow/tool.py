@@ -96,6 +96,7 @@ class Tool(Generic[P, R]):
         self.is_unbound_method: bool = described.is_unbound_method
         self._contexts: list[str] = []
         self._parameters: dict[str, str] = {}
+        self._hints: dict[str, Any] = {}
         self._input = self._input_model(described)
         skipped = [*self._contexts, *(["self", "cls"] if self.is_unbound_method else [])]
         inputs = [one for one in described.parameters if one.name not in skipped]
@@ -197,6 +198,10 @@ class Tool(Generic[P, R]):
         """How pydantic validates the input."""
         return self._input.__pydantic_core_schema__
 
+    def hint(self, parameter: str) -> Any:
+        """The type by which an argument is read."""
+        return self._hints.get(parameter, Any)
+
     def arguments(self, input: object, context: Context) -> dict[str, Any]:
         """What `invoke` passes to the function."""
         parsed = self._parse(input, context.run_id)
@@ -258,6 +263,7 @@ class Tool(Generic[P, R]):
             default = None if is_self else ... if parameter.default is parameter.empty else parameter.default
             fields[field] = (Annotated[hint, Field(alias=parameter.name)], default)
             self._parameters[field] = parameter.name
+            self._hints[parameter.name] = hint
         return create_model(self.name, __config__=config, **fields)
 
     def _is_context(self, parameter: inspect.Parameter, hint: Any) -> bool:

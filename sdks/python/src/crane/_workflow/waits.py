@@ -6,13 +6,16 @@ from typing import Any, cast
 
 from pydantic_core import from_json
 
+from .._engine import borders
 from .._engine.call import Call
 from .._engine.identity import canonical, digest
 from .._engine.options import Form, checked_approvers
 from .._engine.recorded_outputs import Returns, Unfit, output_of, typed
 from .._engine.scope import Scope
 from .._engine.turn import state_of
+from .._engine.warnings import warn
 from .._protocol.call_facts import Approval
+from .._serialization.declared import declared
 from .._serialization.values import Approvers, Duration, duration, encode, present, seconds
 
 NO_DEFAULT: Any = ...
@@ -42,6 +45,24 @@ class _OrNone(Returns):
             if from_json(data) != {}:
                 raise
             return None
+
+
+class _OfUnion(Returns):
+    """The sender does not know the type, so it is the receiver who notices that two classes fit."""
+
+    def __init__(self, what: str, answer: Returns, hint: Any) -> None:
+        self.what = what
+        self._answer = answer
+        self._hint = hint
+
+    def read(self, data: bytes) -> Any:
+        return self._answer.read(data)
+
+    def take(self, call: Call, data: bytes) -> Any:
+        value = self.read(data)
+        if problem := borders.ambiguity(self.what, value, self._hint):
+            warn(call.scope, "changed_value", problem, call.step)
+        return value
 
 
 class _Messages(Returns):
@@ -90,11 +111,15 @@ def answer(scope: Scope, kind: str, text: str, hint: Any, default: object, optio
         **{kind: text}, schema=None if hint is Any else output_of(hint).adapter.json_schema()
     )
     returns = typed(f'{kind} "{text}"', hint)
+    if kind == "signal" and wait.get("schema") == {"type": "null"}:
+        wait["schema"] = {"anyOf": [wait["schema"]]}
     if kind == "signal" and {"type": "null"} in (choices := wait.get("schema", {}).get("anyOf", ())):
         choices.append({"const": {}})
         returns = _OrNone(returns)
     if default is not NO_DEFAULT:
         wait["default"], returns = default, _WithDefault(returns, default)
+    if hint is not Any and declared(hint).has_twins:
+        returns = _OfUnion(f'{kind} "{text}"', returns, hint)
     return _call(scope, kind if kind == "ask" else f"signal:{text}", wait, text, returns, options)
 
 
