@@ -143,9 +143,10 @@ export const PATCHES: Patch[] = [
   {
     targets: ['pg.Client.prototype.query', 'pg.Pool.prototype.query'],
     when: WHEN.served,
-    reason: 'If the program has loaded `pg` by then, a query outside of steps gives the warning `unrecorded_read`.',
+    reason:
+      'If the program has loaded `pg` by then, they warn of queries outside of steps, and of writes beside a transaction.',
     replaces: true,
-    install: () => pgPrototypes().forEach((one) => wrap(one, 'query', { inWorkflow: onQuery })),
+    install: () => pgPrototypes().forEach((one) => wrap(one, 'query', { inWorkflow: onQuery, elsewhere: onQuery })),
   },
   {
     targets: ["subscribe('undici:request:create')"],

@@ -43,11 +43,11 @@ class Try:
             self._counts[name] += 1
             return f"{name}.{self._counts[name]}"
 
-    def warn(self, kind: warnings.Kind, action: str, advice: str) -> None:
+    def warn(self, kind: warnings.Kind, action: str, advice: str, place: str | None = None) -> None:
         """Warns of what the function does, once for each place. An undo can only log that."""
         if self.scope and self.scope.is_closed:
             return
-        message = f"{self.what} {action} at {frames.users_place()}, {advice}"
+        message = f"{self.what} {action} at {place or frames.users_place()}, {advice}"
         if message not in self._warned:
             self._warned.add(message)
             if self.scope:

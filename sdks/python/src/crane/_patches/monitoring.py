@@ -15,6 +15,8 @@ from uuid import uuid4
 
 from .._engine import reads
 from .._engine.reads import CLOCK, QUERY, RANDOM, UUID, Read
+from .._engine.tries import current_try
+from .._integrations.databases import sqlite_watch
 from .._model_proxy.unrecorded_io import outside_of_steps
 from .._support import frames
 
@@ -73,6 +75,7 @@ def _switch(tool: int, is_on: bool) -> None:
     events = _monitoring.events
     _monitoring.register_callback(tool, events.CALL, _on_call if is_on else None)
     _monitoring.register_callback(tool, events.PY_START, _on_uuid if is_on else None)
+    _monitoring.register_callback(tool, events.C_RETURN, None)
     _monitoring.set_events(tool, events.CALL if is_on else 0)
     # A test may have put a mock there.
     if code := getattr(uuid4, "__code__", None):
@@ -81,7 +84,7 @@ def _switch(tool: int, is_on: bool) -> None:
 
 def _on_call(code: CodeType, offset: int, function: object, first: object) -> object:
     is_known = (id(code), offset) in _places
-    if is_known and not outside_of_steps():
+    if is_known and not (outside_of_steps() or current_try.get()):
         return None
     # An error would be raised in the code that makes the call.
     with suppress(Exception):
@@ -89,8 +92,16 @@ def _on_call(code: CodeType, offset: int, function: object, first: object) -> ob
             _places.add((id(code), offset))
             if scope := outside_of_steps():
                 reads.report(scope, read, [*frames.outward(frame)])
+            elif read is QUERY and sqlite_watch.before((id(code), offset), getattr(function, "__self__", first)):
+                # Only a process that needs this callback pays for it.
+                _monitoring.register_callback(next(iter(_loops.values())), _monitoring.events.C_RETURN, _on_return)
             return None
     return None if is_known else _monitoring.DISABLE
+
+
+def _on_return(code: CodeType, offset: int, function: object, first: object) -> None:
+    with suppress(Exception):
+        sqlite_watch.after((id(code), offset))
 
 
 def _read_by(function: Any, first: object, code: CodeType, offset: int) -> Read | None:

@@ -96,7 +96,7 @@ def _is_in_workflow_or_undo() -> object:
 
 _CONNECTS = "It warns if a library connects to a model provider with an async HTTP client of its own."
 _ORDERS = "It gives `asyncio.as_completed` and the sets of `asyncio.wait` the same order in each replay."
-_QUERIES = "It warns of queries outside of steps."
+_QUERIES = "It warns of queries outside of steps, and of writes beside a transaction."
 _ROUTED = When.WORKFLOWS | When.INSTRUMENTED
 _ROUTES = "It warns of requests outside of steps, and after `instrument()` sends those for models to the model proxy."
 
@@ -220,14 +220,29 @@ TABLE: tuple[Patch | Registration, ...] = (
         ("django.db.backends.utils",),
         When.WORKFLOWS,
         _QUERIES,
-        before=dict.fromkeys(("CursorWrapper.execute", "CursorWrapper.executemany"), databases.on_query),
+        before=dict.fromkeys(("CursorWrapper.execute", "CursorWrapper.executemany"), databases.on_django),
+        applies=_is_in_workflow_or_undo,
     ),
     Patch(
         ("psycopg",),
         When.WORKFLOWS,
         _QUERIES,
-        # Every way to send a query begins with it, also that of a named cursor.
-        before=dict.fromkeys(("Cursor._start_query", "AsyncCursor._start_query"), databases.on_query),
+        before={
+            # Every way to send a query begins with it, also that of a named cursor.
+            **dict.fromkeys(("Cursor._start_query", "AsyncCursor._start_query"), databases.on_psycopg),
+            **dict.fromkeys(("Cursor.copy", "AsyncCursor.copy"), databases.on_psycopg_copy),
+        },
+        applies=_is_in_workflow_or_undo,
+    ),
+    Patch(
+        ("asyncpg",),
+        When.WORKFLOWS,
+        "It warns of writes beside a transaction.",
+        before={
+            f"Connection.{name}": databases.on_asyncpg
+            for name in ("execute", "executemany", "fetch", "fetchrow", "fetchval")
+        },
+        applies=tries.current_try.get,
     ),
     Patch(
         ("httpx", "httpx2"),
@@ -319,8 +334,9 @@ TABLE: tuple[Patch | Registration, ...] = (
     Registration(
         ("sys.monitoring",),
         When.WORKFLOWS,
-        "From Python 3.12 on, it warns if a workflow reads the clock, random values or sqlite3 outside of steps. It "
-        "takes the tool id 4 or 3, which debuggers and coverage leave free. Only those calls become slower.",
+        "From Python 3.12 on, it warns if a workflow reads the clock, random values or sqlite3 outside of steps, or "
+        "writes with sqlite3 beside a transaction. It takes the tool id 4 or 3, which debuggers and coverage leave "
+        "free. Only those calls become slower.",
         monitoring.install,
     ),
     Registration(
