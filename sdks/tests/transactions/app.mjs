@@ -9,8 +9,10 @@ const { sqlite } = await import(`${process.cwd()}/sqlite.mts`)
 const server = { host: '127.0.0.1', port: settings.port, database: 'postgres' }
 const ignore = () => {}
 
+const small = settings.pool_seconds && { max: 1, connectionTimeoutMillis: settings.pool_seconds * 1000 }
+
 const databases = {
-  pg: new pg.Pool({ ...server, user: 'pg' }).on('error', ignore),
+  pg: new pg.Pool({ ...server, user: 'pg', ...small }).on('error', ignore),
   // It ignores the signal, as most libraries do.
   interface: {
     dialect: 'postgresql',
@@ -20,7 +22,9 @@ const databases = {
       try {
         await client.query('BEGIN')
         await work(client)
+        await client.before_commit?.()
         await client.query('COMMIT')
+        await client.after_commit?.()
       } finally {
         await client.end()
       }
@@ -30,11 +34,29 @@ const databases = {
   'interface.db': sqlite('interface.db'),
 }
 
+if (small) {
+  const pool = new pg.Pool({ ...server, user: 'interface', ...small }).on('error', ignore)
+  databases.interface.transaction = async (work) => {
+    const client = await pool.connect()
+    await client.query('BEGIN')
+    await work(client)
+      .then(() => client.query('COMMIT'))
+      .finally(() => client.query('ROLLBACK').finally(() => client.release()))
+  }
+}
+
 const note = (word) => write(current().runId, { note: word })
 
 async function gate(name) {
   note(name)
   if (current().attempt === 1) await passage(current().runId, name)
+}
+
+async function hook(action) {
+  note('hook')
+  if (action === 'raise') throw Object.assign(new Error('the mail server is down'), { code: 'ECONNREFUSED' })
+  if (action === 'violate') throw Object.assign(new Error('the mail server has it already'), { code: '23505' })
+  await (action === 'call' ? other() : gate('slow'))
 }
 
 async function book(db, script) {
@@ -47,6 +69,8 @@ async function book(db, script) {
     else if (line === 'nest') await books.pg.function([])
     else if (line === 'commit()' || line === 'rollback()') await execute(line.slice(0, -2))
     else if (line === 'hide') await execute('ROLLBACK').catch(ignore)
+    else if (/^(before|after)_commit /.test(line)) db[line.split(' ')[0]] = () => hook(line.split(' ')[1])
+    else if (line.startsWith('catch ')) await execute(line.slice('catch '.length)).catch(ignore)
     else if (line === 'unwritable') return { db: new WeakMap() }
     else await execute(line.replace('RUN', current().runId))
   }

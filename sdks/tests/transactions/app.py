@@ -9,10 +9,11 @@ from contextlib import asynccontextmanager, contextmanager, suppress
 from typing import Any
 
 import django.conf
+import django.db.transaction
 import psycopg
 import psycopg_pool
 from psycopg.rows import dict_row
-from sqlalchemy import create_engine, text
+from sqlalchemy import create_engine, event, text
 from sqlalchemy.ext.asyncio import async_sessionmaker, create_async_engine
 from sqlalchemy.orm import sessionmaker
 
@@ -54,6 +55,10 @@ DATABASES: dict[str, object] = {
     "django.db": "file",
     "sqlite3.db": lambda: sqlite3.connect("sqlite3.db"),
 }
+if patience := world.settings.get("pool_seconds"):
+    small = psycopg_pool.ConnectionPool(url("pool"), min_size=1, timeout=patience, open=True)
+    engine = create_engine(url("sqlalchemy", "+psycopg"), pool_size=1, max_overflow=0, pool_timeout=patience)
+    DATABASES |= {"pool": small.connection, "sqlalchemy": engine}
 
 
 def note(word: str) -> None:
@@ -65,6 +70,41 @@ def gate(name: str, sleep: Callable[[float], object]) -> Iterator[Any]:
     note(name)
     while crane.current().attempt == 1 and not world.is_open(crane.current().run_id, name):
         yield sleep(0.02)
+
+
+def add_hook(db: Any, event_name: str, action: str) -> None:
+    """Django has only hooks after the commit."""
+
+    def hook(*_: object) -> None:
+        note("hook")
+        if action == "raise":
+            raise ConnectionRefusedError("the mail server is down")
+        if action == "violate":
+            raise psycopg.errors.UniqueViolation("the mail server has it already")
+        if action == "call":
+            other()
+        else:
+            list(gate("slow", time.sleep))
+
+    if hasattr(db, "get_bind"):
+        event.listen(getattr(db, "sync_session", db), event_name, hook)
+    else:
+        django.db.transaction.on_commit(hook, db.alias)
+
+
+def catch(db: Any, statement: str) -> Any:
+    async def awaited() -> None:
+        with suppress(Exception):
+            await execute(db, statement)
+
+    if asyncio._get_running_loop():
+        return awaited()
+    with suppress(Exception):
+        execute(db, statement)
+
+
+def execute(db: Any, statement: str) -> Any:
+    return db.execute(text(statement)) if hasattr(db, "get_bind") else db.cursor().execute(statement)
 
 
 def follow(db: Any, script: list[str], sleep: Callable[[float], object]) -> Iterator[Any]:
@@ -84,9 +124,12 @@ def follow(db: Any, script: list[str], sleep: Callable[[float], object]) -> Iter
         elif line == "hide":
             with suppress(Exception):
                 getattr(db, "sync_session", db).rollback()
+        elif line.startswith(("before_commit ", "after_commit ")):
+            add_hook(db, *line.split())
+        elif line.startswith("catch "):
+            yield catch(db, line.removeprefix("catch "))
         elif line != "unwritable":
-            line = line.replace("RUN", crane.current().run_id)
-            yield db.execute(text(line)) if hasattr(db, "get_bind") else db.cursor().execute(line)
+            yield execute(db, line.replace("RUN", crane.current().run_id))
 
 
 def result(script: list[str]) -> Any:

@@ -81,6 +81,9 @@ class Office(Site):
         self.dialect = ""
         self.libraries: list[str] = []
         self.worker: subprocess.Popen[bytes] | None = None
+        # All libraries share one database, and tests hold several transactions of each.
+        self.variables = {"CRANE_MAX_CONNECTIONS": "100"}
+        self.settings = {"slots": 64, "workflow_slots": 100}
         self._stack = stack
         (folder / "sqlite.mts").write_text(printed("node:sqlite"))
         for library in LIBRARIES[language, "postgresql"]:
@@ -94,10 +97,11 @@ class Office(Site):
         if self.worker:
             return
         (ready := self.folder / "ready").unlink(missing_ok=True)
-        settings = {"flow": flow, "ready": "ready", "slots": 64, "workflow_slots": 100, "port": self.relay.port}
+        settings = {"flow": flow, "ready": "ready", "port": self.relay.port, **self.settings}
         is_python = self.language == "python"
         command = [sys.executable, "-m", "transactions.app"] if is_python else ["node", BUILD / "installed/app.mjs"]
         variables = os.environ | {"CRANE_SERVER": self.server.url, "PYTHONPATH": f"{SDKS}/python/src:{SDKS}/tests"}
+        variables |= self.variables
         with (self.folder / "log").open("ab") as log:
             process = subprocess.Popen([*command, json.dumps(settings)], cwd=self.folder, env=variables, stderr=log)
         self.worker = self._stack.enter_context(process)
@@ -213,6 +217,10 @@ class Runs:
         """How many bookings a run has, and how many rows in Crane's table."""
         bookings = "SELECT count(*) FROM bookings WHERE claim = 'RUN'"
         return self.sql(f"SELECT ({bookings}), count(*) FROM crane_transactions WHERE run_id = 'RUN'")[0]
+
+    def warnings(self) -> list[str]:
+        """The kinds of a run's warnings."""
+        return self.each(lambda case: [one["kind"] for one in case.get().get("warnings", [])])
 
     def author(self) -> int:
         """The attempt whose result the completed run has."""

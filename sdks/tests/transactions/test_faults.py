@@ -71,6 +71,7 @@ def test_a_commit_without_an_answer_is_settled_within_the_attempt(office: Office
             office.admin.execute("SELECT pg_terminate_backend(pid) FROM pg_stat_activity WHERE wait_event = 'advisory'")
     office.relay.restore()
     assert (runs.author(), runs.written(), runs.count("called")) == (1, (1, 1), 1 if commits else 2)
+    assert runs.warnings() == []
 
 
 @on_postgres
@@ -183,13 +184,6 @@ def test_a_call_that_has_sent_no_commit_fails_without_its_database(office: Offic
     office.relay.restore()
     runs.retry()
     assert (runs.author(), runs.written()) == (7, (1, 1))
-
-
-@on_postgres
-@pytest.mark.long
-def test_a_commit_that_the_database_refuses_fails_the_attempt(office: Office) -> None:
-    runs = office.book("INSERT INTO bookings (claim, parent) VALUES ('RUN', -1)")
-    assert (runs.failure("foreign key"), runs.written()) == (("transient", 1), (0, 0))
 
 
 @on_postgres

@@ -103,7 +103,7 @@ def test_djangos_models_and_hooks_work_but_not_inside_atomic(file: Path) -> None
             book("hotel")
         return book("taxi")
 
-    with pytest.warns(crane.ReplayWarning, match="database"):
+    with pytest.warns(crane.ReplayWarning, match="database"), pytest.warns(crane.ReplayWarning, match="failed_hook"):
         assert (run(flow), seen, claims(file)) == (1, [["taxi"]], ["taxi"])
 
 
@@ -215,6 +215,7 @@ async def awaited(db: object) -> None:
         (lambda: crane.transaction("default")(awaited), "with `def`"),
         (lambda: crane.transaction(create_async_engine("sqlite+aiosqlite://"))(lambda db: 1), "with `async def`"),
         (lambda: crane.transaction("default")(lambda: 1), "add `db`"),
+        (lambda: crane.transaction("default")(lambda db: 1).options(max_connections=1), "unknown option"),
         (lambda: crane.transaction("default", idempotent=False), "unknown option"),
         (lambda: crane.transaction("default")(lambda db: 1).options(pure=True), "is a transaction"),
     ],

@@ -5,7 +5,7 @@ import { test } from 'node:test'
 import { type Database, transaction } from 'crane-runtime'
 
 const database: Database<string> = {
-  dialect: 'sqlite',
+  dialect: 'postgresql',
   transaction: (work) => work('db'),
   query: () => assert.fail('only a call in a workflow has a row'),
 }
@@ -27,4 +27,5 @@ test('a wrong definition says what to do', () => {
   assert.throws(() => transaction('book', { connect: async () => {} }, () => 1), /use a pg.Pool/)
   // @ts-expect-error A transaction may always be repeated.
   assert.throws(() => transaction('book', database, () => 1, { idempotent: false }), /idempotent/)
+  assert.throws(() => transaction('book', database, () => 1, { maxConnections: 0 }), /maxConnections.*at least 1/)
 })

@@ -51,8 +51,8 @@ export class Bodies {
 
   /** Whether a step must not be left now: it does work of its own, or is not idempotent. */
   get isWorking(): boolean {
-    for (const { scope, call } of this.#steps.values()) {
-      if (call.request.body?.onlyWaits && this.attempt.surroundings.isDraining) continue
+    for (const { scope } of this.#steps.values()) {
+      if (onlyWaits(scope) && this.attempt.surroundings.isDraining) continue
       if (scope.isAtMostOnce || !(scope.open.size || scope.bodies)) return true
     }
     return false
@@ -68,7 +68,7 @@ export class Bodies {
 
   /** Whether a step waits for something that would not end a suspension. */
   get hasWaiter(): boolean {
-    return [...this.#steps.values()].some(({ call }) => call.request.body?.onlyWaits)
+    return [...this.#steps.values()].some(({ scope }) => onlyWaits(scope))
   }
 
   /** Resolves when the steps that do work of their own have returned. */
@@ -199,12 +199,12 @@ export class Bodies {
 
   /** Tells all code that nothing it does will be recorded. */
   abandon(reason: string): void {
-    for (const { scope, timer, call, outcome, isInterrupted } of this.#steps.values()) {
+    for (const { scope, timer, outcome, isInterrupted } of this.#steps.values()) {
       clearTimeout(timer)
       if (outcome && !isInterrupted) this.#keepLate(scope, outcome)
       this.attempt.overdue.add(scope)
       // Aborting a step that only waits would run its `catch` and `finally` at a suspension.
-      if (reason !== 'suspended' || call.request.body?.onlyWaits) scope.abort(reason)
+      if (reason !== 'suspended' || onlyWaits(scope)) scope.abort(reason)
       releaseStep(scope)
     }
     if (reason !== 'suspended') this.attempt.root.abort(reason)
@@ -320,6 +320,11 @@ export class Bodies {
     const who = scope.start ? `step ${scope.start.step}` : `workflow ${task.tool}`
     surroundings.log(`${level}${who} of run ${task.run_id} ${what}`)
   }
+}
+
+/** Whether a body does no work of its own now: it awaits a started run, or a transaction's permit. */
+function onlyWaits({ call, permit }: Scope): boolean {
+  return !!(call?.request.body?.onlyWaits || permit?.isWaiting)
 }
 
 function notBegun({ request }: Call): Error {

@@ -11,6 +11,7 @@ import { CallIds } from './call-ids.js'
 import type { Call } from './call.js'
 import type { Order } from './order.js'
 import type { Times } from './times.js'
+import type { Permit } from './transaction-permits.js'
 import type { Start } from './wire.js'
 
 const KEYLESS_CALLS = ['cancel_run', 'stop_thread', 'set_thread_state']
@@ -32,6 +33,8 @@ export class Scope {
   thrown: unknown
   /** The JSON of the output that a transaction has in its database. */
   committed: string | undefined
+  /** A transaction's right to a connection. */
+  permit: Permit | undefined
   /** Its requests about other runs, which end before it does. */
   runRequests: Promise<unknown> | undefined
   /** The latest call whose end it has got. */

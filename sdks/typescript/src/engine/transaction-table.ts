@@ -3,6 +3,7 @@
 import { OutcomeUnknown, Transient } from '../errors.js'
 import { describe } from '../protocol/causes.js'
 import type { Task } from '../protocol/messages.js'
+import { isAborted, isConflict, isDenied, isMissingSavepoint, isMissingTable } from './transaction-errors.js'
 
 /** How `transaction` uses a library other than `pg`. `C` is what the transaction's function gets. */
 export interface Database<C> {
@@ -30,15 +31,45 @@ const LIMITS = `(SELECT count(set_config(name, least(
 const INSERT = 'INSERT INTO crane_transactions (reference, run_id, tenant) SELECT ?, ?, ?'
 // The shared lock excludes nobody. It only lets EVICT find the session.
 const CLAIM = `${INSERT} WHERE ${LIMITS} AND pg_try_advisory_xact_lock_shared(?::bigint) IS NOT NULL
-  ON CONFLICT (reference) DO NOTHING RETURNING txid_current()::text AS id`
-const STORE = 'UPDATE crane_transactions SET result = ? WHERE reference = ? AND result IS NULL'
+  ON CONFLICT (reference) DO NOTHING RETURNING txid_current()::text AS id,
+  (SELECT nspname::text FROM pg_namespace JOIN pg_class ON relnamespace = pg_namespace.oid
+    WHERE pg_class.oid = 'crane_transactions'::regclass) AS schema,
+  current_setting('session_authorization') AS login, current_setting('role') AS role`
+const STORE = 'crane_transactions SET result = ? WHERE reference = ? AND result IS NULL'
+// Returns the user and the role that it replaces. OFFSET has them read first, and a new user resets the role.
+const BECOME = `SELECT login, role,
+  CASE WHEN login <> new_login THEN set_config('session_authorization', new_login, true) END AS set_login,
+  CASE WHEN login <> new_login OR role <> new_role THEN set_config('role', new_role, true) END AS set_role
+  FROM (SELECT current_setting('session_authorization') AS login, current_setting('role') AS role,
+    ?::text AS new_login, ?::text AS new_role OFFSET 0) settings`
+const IDENTIFY = "SELECT concat_ws(' ', inet_server_addr(), current_setting('port'), current_database()) AS name"
 const EVICT = `SELECT pg_terminate_backend(pid) FROM pg_locks JOIN pg_stat_activity USING (pid)
   WHERE locktype = 'advisory' AND (classid::bigint << 32 | objid::bigint) = ?::bigint
   AND datname = current_database() AND wait_event_type = 'Client'
   AND xact_start < now() - ?::int * interval '1 millisecond'`
 // The bytes of "crane", as in the Python SDK.
 const CREATION_LOCK = 0x6372616e65
-const DEEPEST_CAUSE = 10
+
+/** A user of PostgreSQL with a role. */
+interface Author {
+  login: string
+  role: string
+}
+
+/** The transaction that has inserted a row, and the schema of its table. In SQLite, all are empty. */
+export interface Claim extends Author {
+  id: string
+  schema: string
+}
+
+/** What the calls of one function have done so far in this process. */
+export interface Habits {
+  /** Whether any has returned under another role. Asking costs a round trip, which is saved while this is false. */
+  changesRole?: boolean
+}
+
+/** The function has changed its role for the first time, which has cost this try. The next one expects it. */
+export class RoleChanged extends Error {}
 
 /** The row of one call, which `what` names. */
 export class Row<C> {
@@ -53,6 +84,7 @@ export class Row<C> {
     readonly reference: string,
     task: Pick<Task, 'run_id' | 'tenant'>,
     timeoutMs: number,
+    readonly habits: Habits,
   ) {
     this.#isSqlite = database.dialect === 'sqlite'
     this.#columns = [reference, task.run_id, task.tenant ?? null]
@@ -60,16 +92,18 @@ export class Row<C> {
     this.#ms = String(Math.ceil(timeoutMs))
   }
 
-  /**
-   * Inserts the row and returns the id of the transaction, unless the row exists. Unlike a SELECT, this waits for a
-   * commit that is under way.
-   */
-  async claim(db: C): Promise<string | undefined> {
-    if (!this.#isSqlite) return (await this.#first(db, CLAIM, ...this.#columns, this.#ms, this.#lock))?.id
+  /** What is equal for all connections to one database of PostgreSQL. SQLite has no connections to run out of. */
+  async identify(db: C): Promise<string | undefined> {
+    return this.#isSqlite ? undefined : (await this.#first(db, IDENTIFY))?.name
+  }
+
+  /** Inserts the row, unless it exists. Unlike a SELECT, this waits for a commit that is under way. */
+  async claim(db: C): Promise<Claim | undefined> {
+    if (!this.#isSqlite) return this.#first<Claim>(db, CLAIM, ...this.#columns, this.#ms, this.#lock)
     const row = await this.#first(db, `${INSERT} WHERE true ON CONFLICT DO NOTHING RETURNING 1`, ...this.#columns)
     // SQLite's transactions have no ids, but a savepoint ends with its transaction.
     await this.#first(db, 'SAVEPOINT crane_transaction')
-    return row && 'crane_transaction'
+    return row && { id: '', schema: '', login: '', role: '' }
   }
 
   /** The result in the row that `claim` has met. */
@@ -79,24 +113,56 @@ export class Row<C> {
     throw new Transient(`${this.what} cannot read its row in crane_transactions; check the policies of that table`)
   }
 
-  /** Updates the row. Returns whether this is still the transaction with that id. */
-  async store(db: C, id: string, result: string | null): Promise<boolean> {
-    const values = [result, this.reference]
-    if (!this.#isSqlite) {
-      return !!(await this.#first(db, `${STORE} AND txid_current() = ?::bigint RETURNING 1`, ...values, id))
-    }
+  /** Updates the row. Returns whether this is still the transaction that has inserted it. */
+  async store(db: C, claim: Claim, result: string | null): Promise<boolean> {
+    if (!this.#isSqlite)
+      return (await this.#updateAsBefore(db, claim, result)) || this.#updateAsAuthor(db, claim, result)
     try {
-      await this.#first(db, `RELEASE ${id}`)
+      await this.#first(db, 'RELEASE crane_transaction')
     } catch (error) {
-      if (this.#isAny(error, [], 'no such savepoint')) return false
+      if (isMissingSavepoint(error)) return false
       throw error
     }
-    return !!(await this.#first(db, `${STORE} RETURNING 1`, ...values))
+    return !!(await this.#first(db, `UPDATE ${STORE} RETURNING 1`, result, this.reference))
+  }
+
+  async #updateAsBefore(db: C, claim: Claim, result: string | null): Promise<boolean> {
+    try {
+      return this.habits.changesRole === false && (await this.#update(db, claim, result))
+    } catch (error) {
+      if (!isDenied(error)) throw error
+      this.habits.changesRole = true
+      throw new RoleChanged()
+    }
+  }
+
+  /** Puts the function's role back afterwards, since deferred triggers and their policies must see it. */
+  async #updateAsAuthor(db: C, claim: Claim, result: string | null): Promise<boolean> {
+    const { login, role } = (await this.#first<Author>(db, BECOME, claim.login, claim.role))!
+    const hasChanged = login !== claim.login || role !== claim.role
+    this.habits.changesRole ||= hasChanged
+    const isOwn = await this.#update(db, claim, result)
+    if (hasChanged) await this.#first(db, BECOME, login, role)
+    return isOwn
+  }
+
+  async #update(db: C, { schema, id }: Claim, result: string | null): Promise<boolean> {
+    const sql = `UPDATE ${quoted(schema)}.${STORE} AND txid_current() = ?::bigint RETURNING 1`
+    return !!(await this.#first(db, sql, result, this.reference, id))
   }
 
   /** Follows an error of the function. Another try is safe only if it has not ended the transaction before. */
-  async checkOpen(db: C, id: string): Promise<void> {
-    if (!(await this.store(db, id, null).catch(() => true))) throw this.endedEarly()
+  async checkOpen(db: C, claim: Claim): Promise<void> {
+    if (!(await this.store(db, claim, null).catch(() => true))) throw this.endedEarly()
+  }
+
+  /** The same error, or a clearer one for a statement in an aborted transaction. */
+  explained(error: unknown): unknown {
+    if (!isAborted(error)) return error
+    const message =
+      `${this.what} is rolled back, because its function has caught the error of a statement and gone on, which ` +
+      'PostgreSQL allows only with a savepoint; put one around that statement, or let the error pass'
+    return Object.assign(new Transient(message), { cause: error })
   }
 
   /** The error for a row that is gone, or committed without a result. */
@@ -126,28 +192,24 @@ export class Row<C> {
 
   /** Whether the database has refused a transaction only because of another one. */
   isConflict(error: unknown): boolean {
-    return this.#isAny(error, ['40001', '40P01'], 'database is locked')
+    return isConflict(error, this.#isSqlite)
   }
 
   /** Whether a statement has failed for lack of its table. */
   isMissingTable(error: unknown): boolean {
-    return this.#isAny(error, ['42P01'], 'no such table')
+    return isMissingTable(error, this.#isSqlite)
   }
 
-  /** Libraries wrap the driver's error in a few of their own. Those of SQLite differ only by their text. */
-  #isAny(error: unknown, states: unknown[], sqliteText: string): boolean {
-    for (let depth = 0; error && depth < DEEPEST_CAUSE; depth++) {
-      const { code, message, cause } = error as Record<string, unknown>
-      if (this.#isSqlite ? String(message).includes(sqliteText) : states.includes(code)) return true
-      error = cause
-    }
-    return false
-  }
-
-  async #first(db: C, sql: string, ...values: (string | null)[]): Promise<Record<string, string> | undefined> {
+  async #first<T = Record<string, string>>(db: C, sql: string, ...values: (string | null)[]): Promise<T | undefined> {
     let count = 0
     const rows = await this.database.query(db, this.#isSqlite ? sql : sql.replace(/\?/g, () => `$${++count}`), values)
     if (Array.isArray(rows)) return rows[0]
     throw new TypeError(`the method query of the database of ${this.what} has returned no array; return the rows`)
   }
+}
+
+/** An identifier without any character that a library could take for a parameter. */
+function quoted(name: string): string {
+  const escaped = name.replace(/[^\w\x80-\uffff]/g, (one) => `\\${one.charCodeAt(0).toString(16).padStart(4, '0')}`)
+  return escaped === name ? `"${name}"` : `U&"${escaped}"`
 }

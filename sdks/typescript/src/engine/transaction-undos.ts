@@ -7,45 +7,77 @@ import { Transient } from '../errors.js'
 import type { ToolContext } from '../protocol/tool-context.js'
 import { LONGEST_TIMER_MS } from '../support/wakeup.js'
 import { required } from './references.js'
-import { type Database, Row } from './transaction-table.js'
-import { transact } from './transactions.js'
+import { isCrowded } from './transaction-errors.js'
+import {
+  checkRoom,
+  createTable,
+  evict,
+  NoRoom,
+  Pauses,
+  Rollback,
+  type Target,
+  transact,
+  write,
+} from './transaction-parts.js'
+import { Permit } from './transaction-permits.js'
+import { Row } from './transaction-table.js'
 
 /** Resolves when this attempt or an earlier one has committed. No code reads an undo's result, so the row keeps none. */
 export async function undoOnce<C>(
-  database: Database<C>,
+  { database, source }: Target<C>,
   what: string,
   { reference, runId, tenant, attempt, deadline, signal }: ToolContext,
   fn: (db: C) => unknown,
 ): Promise<void> {
   const timeoutMs = Math.min(Math.max(deadline - Date.now(), 1), LONGEST_TIMER_MS)
-  const row = new Row(database, what, required(reference), { run_id: runId, tenant }, timeoutMs)
+  // Without earlier habits, no try is lost to a change of the role.
+  const row = new Row(database, what, required(reference), { run_id: runId, tenant }, timeoutMs, {})
+  // The node's clock runs while it waits.
+  const permit = new Permit(source, timeoutMs, true)
   // A pool may call back in the asynchronous context of whoever has freed the connection.
   const open = (work: (db: C) => Promise<void>): Promise<void> => transact(database, AsyncResource.bind(work), signal)
-  let hasTable = false
+  let hasCalled = false
 
-  async function write(db: C): Promise<void> {
-    const id = await row.claim(db)
-    if (!id) {
-      if ((await row.read(db)) === null) throw row.endedEarly()
-      return
-    }
-    hasTable = true
-    try {
-      await fn(db)
-    } catch (error) {
-      await row.checkOpen(db, id)
-      throw error
-    }
-    if (!(await row.store(db, id, 'null'))) throw row.endedEarly()
+  function checkTime(): void {
     if (signal.aborted || Date.now() >= deadline) {
       throw new Transient(`${what} is rolled back, since its attempt is over`)
     }
   }
 
-  if (attempt > 1) await open((db) => row.evict(db)).catch(() => {})
-  await open(write).catch(async (error: unknown) => {
-    if (hasTable || !row.isMissingTable(error)) throw error
-    await open((db) => row.createTable(db))
-    await open(write)
-  })
+  async function work(db: C): Promise<void> {
+    await checkRoom(db, row, permit)
+    const claim = await row.claim(db)
+    if (!claim) throw (await row.read(db)) === null ? row.endedEarly() : new Rollback(undefined)
+    hasCalled = true
+    await write(db, row, claim, async () => {
+      await fn(db)
+      return 'null'
+    })
+    checkTime()
+  }
+
+  async function persist(): Promise<void> {
+    const pauses = new Pauses()
+    for (let lacksTable = false; ;) {
+      checkTime()
+      try {
+        if (lacksTable) await createTable(open, row)
+        return await open(work)
+      } catch (error) {
+        if (hasCalled) throw error
+        if (error instanceof NoRoom) await permit.wait(signal)
+        else if (!lacksTable && row.isMissingTable(error)) lacksTable = true
+        else if (isCrowded(error)) await pauses.sleep()
+        else throw error
+      }
+    }
+  }
+
+  try {
+    await permit.wait(signal)
+    if (attempt > 1) await evict(open, row)
+    await persist()
+  } finally {
+    permit.release()
+  }
 }

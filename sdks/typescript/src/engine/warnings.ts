@@ -19,6 +19,7 @@ export const KINDS = [
   'misuse',
   'local_timer',
   'unfit_signal',
+  'failed_hook',
   'changed_prompt',
   'unrecorded_tools',
   'unmatched_calls',

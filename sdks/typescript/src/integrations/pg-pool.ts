@@ -1,12 +1,13 @@
 // A pool of `pg` as the database of a transaction.
 
 import type { EventEmitter } from 'node:events'
-import type { Database } from '../engine/transaction-table.js'
+import type { Adapter } from '../engine/transaction-parts.js'
 import { Permanent } from '../errors.js'
 
 /** What `transaction` needs of a `pg.Pool`, whose clients are `C`. */
 export interface PgPool<C> {
   readonly totalCount: number
+  readonly waitingCount?: number
   connect(): Promise<C>
   // TypeScript infers `C` only if the overloads match those of `pg`.
   connect(callback: never): void
@@ -23,9 +24,11 @@ const END = /^\s*(commit|end|abort|rollback)(\s+(work|transaction))?[\s;]*$/i
 const ALREADY_IN_TRANSACTION = '25001'
 
 /** The database of the transaction that `what` names. */
-export function fromPool(pool: PgPool<PgClient>, what: string): Database<PgClient> {
+export function fromPool(pool: PgPool<PgClient>, what: string): Adapter<PgClient> {
   return {
     dialect: 'postgresql',
+    isBare: true,
+    isQueued: () => !!pool.waitingCount,
     query: async (db, sql, values) => (await db.query(sql, values)).rows,
     async transaction(work, signal) {
       const client = await pool.connect()

@@ -1,15 +1,17 @@
 // A step whose writes to the application's own database happen exactly once.
 
-import { AsyncLocalStorage } from 'node:async_hooks'
 import type { z } from 'zod'
 import { checkOptions } from '../engine/options.js'
 import { Origin } from '../engine/origins.js'
 import type { Recorded } from '../engine/recorded-outputs.js'
 import { referenceOf } from '../engine/references.js'
 import { currentScope, currentTool } from '../engine/scope.js'
+import { transact } from '../engine/transaction-parts.js'
+import { Source } from '../engine/transaction-permits.js'
 import type { Database } from '../engine/transaction-table.js'
 import { undoOnce } from '../engine/transaction-undos.js'
-import { transact, Transaction } from '../engine/transactions.js'
+import { Transaction } from '../engine/transactions.js'
+import { inTry, isInTransaction } from '../engine/tries.js'
 import { Permanent } from '../errors.js'
 import { fromPool, type PgClient, type PgPool } from '../integrations/pg-pool.js'
 import { knownParameters, parametersOf } from '../support/parameters.js'
@@ -21,9 +23,13 @@ const ONLY_FOR_STEPS = ['idempotent', 'pure', 'reconcile', 'replay', 'descriptio
 const TIMEOUT = '1m'
 
 /** The settings of a transaction. `A` are its arguments, without the database. */
-export type TransactionSettings<A extends unknown[]> = Omit<StepSettings<A>, (typeof ONLY_FOR_STEPS)[number]>
-
-const enclosing = new AsyncLocalStorage<{ isOpen: boolean }>()
+export type TransactionSettings<A extends unknown[]> = Omit<StepSettings<A>, (typeof ONLY_FOR_STEPS)[number]> & {
+  /**
+   * It waits while this many transactions of the process are open in its database. Default: the environment variable
+   * `CRANE_MAX_CONNECTIONS`, or 8.
+   */
+  maxConnections?: number
+}
 
 /** Makes a function a transaction, whose result is rebuilt from the record by the schema `output`. */
 export function transaction<C, A extends unknown[], S extends z.ZodType>(
@@ -55,37 +61,31 @@ export function transaction(
   }
   const what = `transaction "${name}"`
   const known = SETTINGS.filter((option) => !ONLY_FOR_STEPS.some((other) => other === option))
-  checkOptions(settings, known, what)
+  checkOptions(settings, [...known, 'maxConnections'], what)
+  const { maxConnections, ...stepSettings } = settings
   const database = checkedDatabase(given, what)
+  const target = { database, source: new Source(what, maxConnections), habits: {} }
 
   async function body(...args: unknown[]): Promise<unknown> {
-    if (enclosing.getStore()?.isOpen) {
+    if (isInTransaction()) {
       throw new Permanent(`${what} begins inside an open transaction, but needs its own; end that one first`)
     }
-    const work = (db: unknown) => enclose(() => fn(db, ...args))
+    const work = (reference?: string) => (db: unknown) => inTry(what, reference, () => fn(db, ...args))
     const context = currentTool()?.context
-    if (context && servedSteps.get(context) === name) return undoOnce(database, what, context, work)
+    if (context && servedSteps.get(context) === name) return undoOnce(target, what, context, work(context.reference))
     const scope = currentScope()
-    if (scope?.call?.request.body?.fn !== body) return transact(database, work, new AbortController().signal)
-    scope.committed = await new Transaction(scope, referenceOf(scope), database, work).run()
+    if (scope?.call?.request.body?.fn !== body) return transact(database, work(), new AbortController().signal)
+    const reference = referenceOf(scope)
+    scope.committed = await new Transaction(scope, reference, target, work(reference)).run()
     return undefined
   }
 
   Object.defineProperty(body, 'length', { value: Math.max(fn.length - 1, 0) })
   knownParameters.set(body, parametersOf(fn).slice(1))
-  const all = { ...settings, timeout: settings.timeout ?? TIMEOUT, isTransaction: true }
+  const all = { ...stepSettings, timeout: settings.timeout ?? TIMEOUT, isTransaction: true }
   const defined = define(name, body, all, currentScope() ? undefined : new Origin(name, fn))
   addStep(defined, name, body, all)
   return defined
-}
-
-async function enclose(fn: () => unknown): Promise<unknown> {
-  const state = { isOpen: true }
-  try {
-    return await enclosing.run(state, fn)
-  } finally {
-    state.isOpen = false
-  }
 }
 
 function checkedDatabase(given: unknown, what: string): Database<unknown> {

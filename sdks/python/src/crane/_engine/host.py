@@ -203,6 +203,8 @@ class Host:
 
     def returned(self, scope: Scope) -> None:
         """Frees the places of a body that has returned after its scope was closed."""
+        if scope.permit:
+            scope.permit.release()
         self._end_overdue(scope.attempt.task["task"], scope)
 
     def keep_for_undo(self, completed: Completed, output: bytes) -> None:
@@ -293,6 +295,8 @@ class Host:
         """Cancels the task of a function or a body. A thread ends at its next call."""
         if scope.is_working and not (scope.call and scope.call.form.only_waits):
             self.overdue.add(scope.attempt.task["task"], scope, scope.id, _steps_around(scope))
+        elif scope.permit:
+            scope.permit.release()
         if scope.task:
             self._on_loop(scope.task.get_loop(), scope.task.cancel)
 
@@ -376,7 +380,7 @@ class Host:
         if is_idle and not timers.keeping(attempt):
             upkeep.suspend(attempt)
         # Another worker sets its timers again.
-        elif is_idle or (attempt.exchange.has_withheld and upkeep.can_leave(attempt)) or upkeep.awaits_runs(attempt):
+        elif is_idle or (attempt.exchange.has_withheld and upkeep.can_leave(attempt)) or upkeep.awaits_others(attempt):
             self.dismiss(execution, "released")
 
 

@@ -13,6 +13,7 @@ from .approvals import Approve, Question
 if TYPE_CHECKING:
     from .identity import Parameters
     from .scope import Scope
+    from .transaction_permits import Source
 
 Kind = Literal["step", "tool", "workflow", "plan", "wait"]
 IfChanged = Literal["hold", "repeat", "keep"]
@@ -156,6 +157,9 @@ def merged(options: Mapping[str, Any], changes: Mapping[str, Any]) -> dict[str, 
 class Form:
     """A target with options, encoded once. Raises `TypeError` or `ValueError` for an invalid option."""
 
+    source: "Source | None" = None
+    """Where a transaction gets its connections."""
+
     only_waits = False
     """Whether its body does nothing but wait, and so is stopped as soon as nothing awaits the call."""
 
@@ -211,7 +215,7 @@ class Form:
         if self.is_local:
             given["idempotent"] = not self.is_once
         if self.transaction:
-            given["transaction"] = True
+            self.source, given["transaction"] = given.pop("source"), True
         if given.get("replay", "enter") != "enter":
             raise ValueError(f'invalid replay {given["replay"]!r} of {self.what}; use "enter", or leave it out')
         # A node of an earlier release refuses the option.

@@ -3,6 +3,7 @@
 `bodies` runs the code in between. Callers hold the host's lock.
 """
 
+import math
 import time
 from typing import TYPE_CHECKING, Any
 
@@ -11,6 +12,7 @@ from .call import Call
 from .order import value_id
 from .outbox import Result
 from .scope import Scope
+from .transaction_permits import Permit
 from .warnings import warn_of_abandoned
 
 if TYPE_CHECKING:
@@ -18,6 +20,8 @@ if TYPE_CHECKING:
 
 # A larger output is more likely to be stored in another form, which would start the function over.
 _AHEAD_BYTES = 256 * 1024
+# A transaction renews its permit after the deadline or after a pause, so the permit has to last a little longer.
+_PERMIT_SLACK_SECONDS = 5.0
 
 
 def start(attempt: "Attempt", call: Call, start: dict[str, Any], asked_at: float) -> None:
@@ -41,7 +45,29 @@ def start(attempt: "Attempt", call: Call, start: dict[str, Any], asked_at: float
         scope.deadline = time.monotonic() + call.form.timeout
     if call.is_settled and call.form.only_waits:
         drops.stop_waiting(attempt, call)
-    elif call.waiter.is_inline and not call.is_settled:
+    elif _has_permit(attempt, call, scope):
+        _run(attempt, call, scope)
+
+
+def _has_permit(attempt: "Attempt", call: Call, scope: Scope) -> bool:
+    """A transaction waits for its permit without a thread or a task."""
+    if not call.form.source:
+        return True
+    host, seconds = attempt.host, (call.form.timeout or math.inf) + _PERMIT_SLACK_SECONDS
+    # The holders of the other permits may need the loop that this call blocks.
+    scope.permit = permit = Permit(call.form.source, seconds, is_forced=scope.holds_loop)
+
+    def resume() -> None:
+        if scope.is_closed:
+            permit.release()
+        else:
+            _run(attempt, call, scope)
+
+    return permit.request(lambda: host.pool.submit(host.batch, resume))
+
+
+def _run(attempt: "Attempt", call: Call, scope: Scope) -> None:
+    if call.waiter.is_inline and not call.is_settled:
         call.waiter.due_body = scope
         attempt.wake_threads()
     else:
@@ -51,6 +77,8 @@ def start(attempt: "Attempt", call: Call, start: dict[str, Any], asked_at: float
 def finish(attempt: "Attempt", scope: Scope, outcome: bytes | dict[str, Any], is_with_caller: bool = False) -> bool:
     """Reports the end of a body. Returns whether its caller, which runs in this thread, can go on with it."""
     call = scope.call
+    if scope.permit:
+        scope.permit.release()
     if scope.is_closed or not call:
         if call:
             attempt.keep_late(Result(call, scope.number, outcome))
@@ -74,7 +102,7 @@ def finish(attempt: "Attempt", scope: Scope, outcome: bytes | dict[str, Any], is
     return False
 
 
-def cut_off(attempt: "Attempt", scope: Scope, outcome: dict[str, Any]) -> None:
+def cut_off(attempt: "Attempt", scope: Scope, outcome: bytes | dict[str, Any]) -> None:
     """Ends the attempt of a body that has not returned, and tells that body to stop."""
     if call := scope.call:
         call.body.raised = None

@@ -18,6 +18,7 @@ if TYPE_CHECKING:
     from .host import Host
     from .order import Order
     from .times import Times
+    from .transaction_permits import Permit
 
 current: "contextvars.ContextVar[Scope | None]" = contextvars.ContextVar("crane_scope", default=None)
 """Set in a workflow's function, and inherited by its tasks and by the threads that copy its context."""
@@ -69,7 +70,10 @@ class Scope:
     """What has come with the start of a body that is approved, or whose reference is new or withheld."""
 
     outlasts: Callable[[], bool] | None = None
-    """Set by a transaction, and asked under the lock at its deadline: whether the attempt has to go on."""
+    """Set by a transaction, and asked under the lock at its deadline: whether it is spared the timeout."""
+
+    permit: "Permit | None" = None
+    """A transaction's right to a connection. Its body begins once that is granted."""
 
     committed: bytes | None = None
     """The output that a transaction has in its database."""

@@ -1,10 +1,12 @@
 """The statements on `crane_transactions`, the table in the application's database that has a row for each call."""
 
 import math
-from collections.abc import Sequence
+import re
+from collections.abc import Hashable, Sequence
 from typing import Any, Protocol
 
 from .._errors import OutcomeUnknown, Transient
+from .transaction_errors import is_aborted, is_denied, is_missing_savepoint
 
 _LONGEST_MS = 2**31 - 1
 _CREATE = """CREATE TABLE IF NOT EXISTS crane_transactions (
@@ -21,8 +23,18 @@ _LIMITS = """(SELECT count(set_config(name, least(
 _INSERT = "INSERT INTO crane_transactions (reference, run_id, tenant) SELECT :reference, :run_id, :tenant"
 # The shared lock excludes nobody. It only lets `_EVICT` find the session.
 _CLAIM = f"""{_INSERT} WHERE {_LIMITS} AND pg_try_advisory_xact_lock_shared(CAST(:lock AS bigint)) IS NOT NULL
-    ON CONFLICT (reference) DO NOTHING RETURNING txid_current()"""
-_STORE = "UPDATE crane_transactions SET result = :result WHERE reference = :reference AND result IS NULL"
+    ON CONFLICT (reference) DO NOTHING RETURNING txid_current(),
+    (SELECT nspname::text FROM pg_namespace JOIN pg_class ON relnamespace = pg_namespace.oid
+        WHERE pg_class.oid = 'crane_transactions'::regclass),
+    current_setting('session_authorization'), current_setting('role')"""
+_STORE = "crane_transactions SET result = :result WHERE reference = :reference AND result IS NULL"
+# Returns the user and the role that it replaces. OFFSET has them read first, and a new user resets the role.
+_BECOME = """SELECT old_user, old_role,
+    CASE WHEN old_user <> :user THEN set_config('session_authorization', :user, true) END,
+    CASE WHEN old_user <> :user OR old_role <> :role THEN set_config('role', :role, true) END
+    FROM (SELECT current_setting('session_authorization') AS old_user, current_setting('role') AS old_role
+        OFFSET 0) settings"""
+_IDENTIFY = "SELECT concat_ws(' ', inet_server_addr(), current_setting('port'), current_database())"
 _EVICT = """SELECT pg_terminate_backend(pid) FROM pg_locks JOIN pg_stat_activity USING (pid)
     WHERE locktype = 'advisory' AND (classid::bigint << 32 | objid::bigint) = CAST(:lock AS bigint)
     AND datname = current_database() AND wait_event_type = 'Client'
@@ -40,16 +52,33 @@ class Sql(Protocol):
         ...
 
 
+class Habits:
+    """What the calls of one function have done so far in this process."""
+
+    changes_role: bool | None = None
+    """Whether any has returned under another role. Asking costs a round trip, which is saved while this is false."""
+
+
+class RoleChanged(Exception):
+    """The function has changed its role for the first time, which has cost this try. The next one expects it."""
+
+
 class Row:
     """The row of one call, which `what` names."""
 
-    def __init__(self, what: str, reference: str, run_id: str, tenant: str | None, timeout: float) -> None:
+    def __init__(
+        self, what: str, reference: str, run_id: str, tenant: str | None, timeout: float, habits: Habits
+    ) -> None:
         self.what = what
         self.reference = reference
         self._columns = {"reference": reference, "run_id": run_id, "tenant": tenant}
         self._ms = math.ceil(min(timeout * 1000, _LONGEST_MS))
         self._lock = int(reference[:15], 16)
+        self._habits = habits
         self._transaction_id = 0
+        self._schema = ""
+        self._author = ("", "")
+        """The user and the role that have inserted it."""
 
     async def claim(self, sql: Sql) -> bool:
         """Inserts the row, unless it exists. Unlike a SELECT, this waits for a commit that is under way."""
@@ -58,7 +87,8 @@ class Row:
             # SQLite's transactions have no ids, but a savepoint ends with its transaction.
             await sql.query("SAVEPOINT crane_transaction")
         elif rows := await sql.query(_CLAIM, **self._columns, ms=self._ms, lock=self._lock):
-            self._transaction_id = rows[0][0]
+            self._transaction_id, self._schema, user, role = rows[0]
+            self._author = (user, role)
         return bool(rows)
 
     async def read(self, sql: Sql) -> str | None:
@@ -70,14 +100,44 @@ class Row:
 
     async def store(self, sql: Sql, result: str | None) -> None:
         """Updates the row. Raises `OutcomeUnknown` unless this is still the transaction that has inserted it."""
-        values = {"reference": self.reference, "result": result}
         if sql.is_sqlite:
-            is_own = await _release_savepoint(sql) and await sql.query(f"{_STORE} RETURNING 1", **values)
+            values = {"reference": self.reference, "result": result}
+            is_own = await _release_savepoint(sql) and await sql.query(f"UPDATE {_STORE} RETURNING 1", **values)
         else:
-            statement = f"{_STORE} AND txid_current() = CAST(:id AS bigint) RETURNING 1"
-            is_own = await sql.query(statement, **values, id=self._transaction_id)
+            is_own = await self._update_as_before(sql, result) or await self._update_as_author(sql, result)
         if not is_own:
             raise self.ended_early()
+
+    async def _update_as_before(self, sql: Sql, result: str | None) -> bool:
+        try:
+            return self._habits.changes_role is False and await self._update(sql, result)
+        except Exception as error:
+            if not is_denied(error):
+                raise
+            self._habits.changes_role = True
+            raise RoleChanged from error
+
+    async def _update_as_author(self, sql: Sql, result: str | None) -> bool:
+        """Puts the function's role back afterwards, since deferred triggers and their policies must see it."""
+        user, role, *_ = (await sql.query(_BECOME, user=self._author[0], role=self._author[1]))[0]
+        has_changed = (user, role) != self._author
+        self._habits.changes_role = self._habits.changes_role or has_changed
+        is_own = await self._update(sql, result)
+        if has_changed:
+            await sql.query(_BECOME, user=user, role=role)
+        return is_own
+
+    async def _update(self, sql: Sql, result: str | None) -> bool:
+        statement = f"UPDATE {_quoted(self._schema)}.{_STORE} AND txid_current() = CAST(:id AS bigint) RETURNING 1"
+        return bool(await sql.query(statement, reference=self.reference, result=result, id=self._transaction_id))
+
+    def explain(self, error: Exception) -> None:
+        """Raises a clearer error in place of that for a statement in an aborted transaction."""
+        if is_aborted(error):
+            raise Transient(
+                f"{self.what} is rolled back, because its function has caught the error of a statement and gone on, "
+                "which PostgreSQL allows only with a savepoint; put one around that statement, or let the error pass"
+            ) from error
 
     async def check_open(self, sql: Sql) -> None:
         """Follows an error of the function. Another try is safe only if it has not ended the transaction before."""
@@ -111,34 +171,22 @@ class Row:
             raise Transient(f"{self.what} cannot create the table crane_transactions; {advice}") from error
 
 
-def is_conflict(error: BaseException) -> bool:
-    """Whether the database has refused a transaction only because of another one."""
-    return _is_any(error, ("40001", "40P01"), "database is locked")
+async def identify(sql: Sql) -> Hashable:
+    """What is equal for all connections to one database of PostgreSQL. SQLite has no connections to run out of."""
+    return object() if sql.is_sqlite else (await sql.query(_IDENTIFY))[0][0]
 
 
-def is_missing_table(error: BaseException) -> bool:
-    """Whether a statement has failed for lack of its table."""
-    return _is_any(error, ("42P01",), "no such table")
+def _quoted(name: str) -> str:
+    """An identifier without any character that a library could take for a parameter."""
+    escaped = re.sub(r"[^\w\x80-\U0010ffff]", lambda match: f"\\{ord(match[0]):04x}", name)
+    return f'"{name}"' if escaped == name else f'U&"{escaped}"'
 
 
 async def _release_savepoint(sql: Sql) -> bool:
     try:
         await sql.query("RELEASE crane_transaction")
     except Exception as error:
-        if not _is_any(error, (), "no such savepoint"):
+        if not is_missing_savepoint(error):
             raise
         return False
     return True
-
-
-def _is_any(error: BaseException | None, states: tuple[str, ...], sqlite_text: str) -> bool:
-    """Libraries wrap the driver's error in a few of their own. Those of SQLite differ only by their text."""
-    seen: set[int] = set()
-    while error and id(error) not in seen:
-        seen.add(id(error))
-        if type(error).__module__ == "sqlite3":
-            return str(error).startswith(sqlite_text)
-        if state := getattr(error, "sqlstate", None) or getattr(error, "pgcode", None):
-            return state in states
-        error = error.__cause__
-    return False

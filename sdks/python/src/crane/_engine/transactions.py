@@ -3,59 +3,60 @@
 The call is *unsettled* from the moment that a commit may have been sent, by this attempt or an earlier one, until the
 database has answered that commit or another insert. Meanwhile the attempt neither fails nor times out.
 
+The attempt has its permit before it begins. Its timeout limits the first connection, and then starts anew. Time in
+which the database or a pool has no free connection does not count.
+
 The code is written once, with `async`. For a function without it, nothing here suspends.
 """
 
-import asyncio
 import logging
 import math
-import random
 import time
-from collections.abc import Awaitable, Callable
-from contextlib import AbstractAsyncContextManager, suppress
-from typing import Any, Protocol
+from collections.abc import Callable
+from contextlib import suppress
+from typing import Any
 
 from .._errors import OutcomeUnknown, Permanent, Transient
 from .._protocol.verdicts import describe
 from .._serialization import numbers
+from . import running_steps
 from .call import Call
 from .lenient_outputs import validated_mark
 from .scope import Abandoned, Scope
-from .transaction_table import Row, Sql, is_conflict, is_missing_table
+from .transaction_errors import Commit, CommitFailure, is_conflict, is_crowded, is_missing_table
+from .transaction_parts import Connection, NoRoom, Pauses, check_room, create_table, evict, write
+from .transaction_permits import Permit
+from .transaction_table import Habits, RoleChanged, Row
+from .warnings import warn
 
 log = logging.getLogger("crane")
 
-_FIRST_PAUSE_SECONDS = 0.005
-_LONGEST_PAUSE_SECONDS = 2.0
+_IN_DOUBT = "may have committed, and waits for its database"
 _VALIDATED = b'{"$validated":'
-
-
-class Connection(Sql, AbstractAsyncContextManager[Any], Protocol):
-    """One transaction in the application's database. It commits at the end of its block, unless that raises."""
-
-    async def call(self, function: Callable[[Any], Any]) -> Any:
-        """Calls the user's function with the library's own object."""
-        ...
-
-    def cut(self) -> None:
-        """Makes whatever waits for PostgreSQL raise. Any thread may call it, also after the block."""
-        ...
 
 
 class Transaction:
     """An attempt, which may take several tries. The host's lock guards the deadline and whether it is settled."""
 
-    def __init__(self, call: Call, scope: Scope, reference: str, connect: Callable[[], Connection]) -> None:
+    def __init__(
+        self, call: Call, scope: Scope, permit: Permit, habits: Habits, connect: Callable[[], Connection]
+    ) -> None:
+        self._permit = permit
         self._call = call
         self._scope = scope
         self._connect = connect
         self._lock = scope.attempt.host.lock
         self._timeout = math.inf if call.form.timeout is None else call.form.timeout
         task, what = scope.attempt.task, f'transaction "{call.form.target}"'
-        self._row = Row(what, reference, task["run_id"], task.get("tenant"), self._timeout)
+        self._row = Row(what, scope.reference, task["run_id"], task.get("tenant"), self._timeout, habits)
         self._is_settled = scope.number == 1 or self._mark(scope.number - 1) in scope.attempt.record.values
         self._connection: Connection | None = None
-        self._failed_commits: list[Exception] = []
+        self._has_begun = False
+        """Whether a connection has started the timeout."""
+        self._committing: str | None = None
+        """The result that this try commits."""
+        self._has_left_hook = False
+        self._lost_commits: list[Exception] = []
         self._logged = ""
         self._only_settles = call.is_settled and call.id in scope.attempt.record.due
         scope.attempt.record.due.discard(call.id)
@@ -70,49 +71,79 @@ class Transaction:
             with self._lock:
                 self._note_rollback()
             raise
+        finally:
+            self._permit.release()
         with self._lock:
             self._scope.deadline = None
-        if result is None:
-            raise self._row.ended_early()
-        return self._output(result)
+            if self._has_left_hook:
+                raise Abandoned
+            if result is None:
+                raise self._row.ended_early()
+            return self._output(result)
 
     async def _persist(self, function: Callable[[Any], Any]) -> str | None:
-        pause = _FIRST_PAUSE_SECONDS
+        pauses = Pauses(self._call.body.is_async)
         while not self._scope.is_closed:
             try:
                 try:
                     return await self._try(function)
                 except _NoTable:
                     pass
-                await self._apart(self._row.create_table)
+                await create_table(self._open(), self._row)
+            except NoRoom:
+                self._stop_clock()
+                await self._permit.wait(self._call.body.is_async, lambda: self._scope.is_closed)
+                continue
             except Exception as error:
-                if self._is_settled:
-                    # After the deadline, the host's clock is about to report the timeout.
-                    if isinstance(error, OutcomeUnknown) or not (is_conflict(error) or self._is_late()):
-                        raise
-                else:
-                    self._log_wait(describe(error))
-            await self._sleep(random.uniform(pause / 2, pause))
-            pause = min(2 * pause, _LONGEST_PAUSE_SECONDS)
+                if not self._survives(error):
+                    raise
+            await pauses.sleep()
             if not self._is_settled:
                 with suppress(Exception):
-                    await self._apart(self._row.evict)
+                    await evict(self._open(), self._row)
         raise Abandoned
 
+    def _survives(self, error: Exception) -> bool:
+        """Whether another try follows this error."""
+        if not self._is_settled:
+            self._log_wait(_IN_DOUBT, describe(error))
+        elif self._connection and not self._connection.has_called and is_crowded(error):
+            self._stop_clock()
+            self._log_wait("waits for a free connection", describe(error))
+        else:
+            # After the deadline, the host's clock is about to report the timeout.
+            is_passing = isinstance(error, RoleChanged) or is_conflict(error) or self._is_late()
+            return is_passing and not isinstance(error, OutcomeUnknown)
+        return True
+
     async def _try(self, function: Callable[[Any], Any]) -> str | None:
-        result = None
+        connection = self._open()
         try:
-            async with self._open() as connection:
+            async with connection:
+                self._begin()
+                await check_room(connection, self._permit)
                 if not await self._claim(connection):
+                    connection.discard()
                     return await self._row.read(connection)
-                result = await self._work(connection, function)
+                await self._work(connection, function)
         except Exception as error:
-            if result is not None and is_conflict(error):
+            if self._committing is None:
+                raise
+            failure = CommitFailure.of(error, connection.commit)
+            if failure is CommitFailure.REFUSED:
                 self._is_settled = True
-            elif result is not None:
-                self._failed_commits.append(error)
-            raise
-        return result
+                raise
+            if failure is CommitFailure.LOST:
+                self._lost_commits.append(error)
+                raise
+            self._warn_of_hook(f"has raised {describe(error)}")
+        return self._committing
+
+    def _begin(self) -> None:
+        with self._lock:
+            if not self._has_begun:
+                self._has_begun = True
+                self._restart_clock()
 
     async def _claim(self, connection: Connection) -> bool:
         try:
@@ -128,54 +159,64 @@ class Transaction:
             self._check_time()
         return is_new
 
-    async def _work(self, connection: Connection, function: Callable[[Any], Any]) -> str:
+    async def _work(self, connection: Connection, function: Callable[[Any], Any]) -> None:
         """Does all that comes between the insert and the commit."""
         if self._only_settles:
             raise Permanent(f"{self._row.what} has not committed, and the workflow has stopped waiting for it")
-        # One commit may be lost on its way. If the next fails too, the database refuses it, as for a deferred check.
-        if len(self._failed_commits) > 1:
-            raise self._failed_commits[-1]
-        try:
-            result = self._result(await connection.call(function))
-        except Exception:
-            await self._row.check_open(connection)
-            raise
-        await self._row.store(connection, result)
+        # One commit may be lost on its way. If the next is lost too, the commit itself seems to end the connection.
+        if len(self._lost_commits) > 1:
+            raise self._lost_commits[-1]
+        result = await write(connection, self._row, function, self._result)
         with self._lock:
             self._check_time()
-            self._is_settled = False
-        return result
-
-    async def _apart(self, work: Callable[[Sql], Awaitable[None]]) -> None:
-        async with self._open() as connection:
-            await work(connection)
+            self._is_settled, self._committing = False, result
 
     def _open(self) -> Connection:
         with self._lock:
-            if not self._is_settled:
+            if not (self._is_settled and self._has_begun):
                 self._restart_clock()
+            self._committing = None
             self._connection = connection = self._connect()
             self._check_time()
         return connection
 
     def _outlasts(self) -> bool:
-        """At the deadline: ends the try, which frees its locks. Returns whether the attempt has to go on."""
-        if self._connection:
-            self._connection.cut()
+        """At the deadline: ends the try, which frees its locks. Returns whether the attempt is spared the timeout."""
+        if connection := self._connection:
+            if self._committing is not None and connection.commit is Commit.CONFIRMED:
+                self._has_left_hook = True
+                self._warn_of_hook(f"has not returned within the timeout of {self._timeout:g}s")
+                running_steps.cut_off(self._scope.attempt, self._scope, self._output(self._committing))
+                return True
+            if connection.is_queued():
+                self._restart_clock()
+                self._log_wait("waits for a free connection", "its pool has lent all")
+                return True
+            connection.cut()
         if self._is_settled:
             self._note_rollback()
             return False
         self._restart_clock()
-        self._log_wait(f"it has not answered within {self._timeout:g}s")
+        self._log_wait(_IN_DOUBT, f"it has not answered within {self._timeout:g}s")
         return True
 
-    def _log_wait(self, reason: str) -> None:
+    def _warn_of_hook(self, problem: str) -> None:
+        advice = "later hooks may not have run, and none is repeated, so move work that must happen into a step"
+        warn(self._scope, "failed_hook", f"{self._row.what} has committed, but a hook after that {problem}; {advice}")
+
+    def _log_wait(self, state: str, reason: str) -> None:
         if reason != self._logged:
-            self._logged, names = reason, (self._row.what, self._scope.attempt.task["run_id"])
-            log.warning("%s of run %s may have committed, and waits for its database: %s", *names, reason)
+            self._logged = reason
+            log.warning("%s of run %s %s: %s", self._row.what, self._scope.attempt.task["run_id"], state, reason)
 
     def _restart_clock(self) -> None:
         self._scope.deadline = time.monotonic() + self._timeout
+        self._permit.renew()
+
+    def _stop_clock(self) -> None:
+        with self._lock:
+            self._scope.deadline, self._has_begun = None, False
+        self._permit.renew()
 
     def _is_late(self) -> bool:
         return self._scope.is_closed or time.monotonic() >= (self._scope.deadline or math.inf)
@@ -205,15 +246,8 @@ class Transaction:
     def _output(self, result: str) -> bytes:
         if (data := result.encode()).startswith(_VALIDATED):
             call, data = self._call, data[len(_VALIDATED) : -1]
-            with self._lock:
-                self._scope.attempt.remember(call.scope, validated_mark(call, numbers.as_stored(data)), True)
+            self._scope.attempt.remember(call.scope, validated_mark(call, numbers.as_stored(data)), True)
         return data
-
-    async def _sleep(self, seconds: float) -> None:
-        if self._call.body.is_async:
-            await asyncio.sleep(seconds)
-        else:
-            time.sleep(seconds)
 
 
 class _NoTable(Exception):

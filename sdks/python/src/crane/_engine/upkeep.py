@@ -87,10 +87,11 @@ def can_leave(attempt: Attempt) -> bool:
     return all(_is_waiting(scope) and not call.form.is_once for call, scope in attempt.calls.bodies.items())
 
 
-def awaits_runs(attempt: Attempt) -> bool:
-    """Whether all its bodies only wait for started runs. The end of such a run would not end a suspension."""
+def awaits_others(attempt: Attempt) -> bool:
+    """Whether all its bodies only wait for started runs or for permits, which would not end a suspension."""
     bodies, is_asking = attempt.calls.bodies, attempt.traffic and attempt.traffic.working
-    return bool(bodies) and not is_asking and all(call.form.only_waits for call in bodies)
+    waits = (call.form.only_waits or (scope.permit and scope.permit.is_waiting) for call, scope in bodies.items())
+    return bool(bodies) and not is_asking and all(waits)
 
 
 def only_waits(attempt: Attempt) -> bool:

@@ -27,6 +27,7 @@ Kind = Literal[
     "misuse",
     "local_timer",
     "unfit_signal",
+    "failed_hook",
     "changed_prompt",
     "unrecorded_tools",
     "unmatched_calls",

@@ -11,6 +11,9 @@ from contextlib import AbstractContextManager, AsyncExitStack, ExitStack, closin
 from importlib import import_module
 from typing import Any, NoReturn
 
+from .._engine.transaction_errors import Commit
+from .._engine.transaction_permits import Source
+from .._engine.transaction_table import Habits
 from .._errors import Permanent
 
 _Rows = Sequence[Sequence[Any]]
@@ -28,8 +31,10 @@ _enclosing = contextvars.ContextVar["Connection | None"]("crane_transaction", de
 class Database:
     """What `@crane.transaction` was given, for the function that `what` names."""
 
-    def __init__(self, given: Any, what: str, is_async: bool) -> None:
+    def __init__(self, given: Any, what: str, is_async: bool, max_connections: int | None) -> None:
         self.what = what
+        self.source = Source(what, max_connections)
+        self.habits = Habits()
         self.is_async = is_async
         self.alias: str | None = None
         """Set for Django."""
@@ -85,8 +90,18 @@ class Connection:
     def __init__(self, database: Database) -> None:
         self.is_sqlite = False
         self.is_open = False
+        self.driver: object = None
+        self.has_called = False
+        self.commit = Commit.UNSENT
         self._database = database
+        self._pool: Any = None
+        """The pool that it is asking for a connection."""
+        self._is_discarded = False
+        self._follows_commit = False
+        """Whether it is told when the library sends the commit."""
         self._stack = AsyncExitStack()
+        self._cleanup = self._stack.enter_context(ExitStack())
+        """What is undone last."""
         self._flush: Callable[[], Any] = lambda: None
         self._interrupt: Callable[[], object] = lambda: None
         self._socket: socket.socket | None = None
@@ -102,6 +117,11 @@ class Connection:
         return self
 
     async def __aexit__(self, kind: Any, error: BaseException | None, traceback: Any, /) -> None:
+        self._pool = None
+        if error is None and self._is_discarded:
+            kind, error = _Discarded, _Discarded()
+        if error is None and not self._follows_commit:
+            self.commit = Commit.SENT
         try:
             await self._stack.__aexit__(kind, error, traceback)
         except Exception:
@@ -113,12 +133,24 @@ class Connection:
             if self._socket:
                 self._socket.close()
 
+    def is_queued(self) -> bool:
+        """Whether it waits for a pool that has lent all its connections. Any thread may ask."""
+        pool = self._pool
+        if _is(pool, "sqlalchemy", "QueuePool"):
+            return 0 <= getattr(pool, "_max_overflow", -1) <= pool.overflow() and not pool.checkedin()
+        return _is(pool, "psycopg_pool.base", "BasePool") and bool(pool.get_stats().get("requests_waiting"))
+
+    def discard(self) -> None:
+        """Has it rolled back at the end of its block, so that no hook of the application runs."""
+        self._is_discarded = True
+
     async def query(self, statement: str, **values: object) -> _Rows:
         """The rows of a statement whose parameters are written as `:name`."""
         return await self._execute(statement, values)
 
     async def call(self, function: Callable[[Any], Any]) -> Any:
         """Calls the user's function. Trying to end the transaction fails it, even if it catches that error."""
+        self.has_called = True
         token = _enclosing.set(self)
         try:
             with self._guard():
@@ -143,6 +175,8 @@ class Connection:
         made = await self._done(database.make())
         # A pool lends its connection through a context manager, and takes it back itself.
         if is_lent := not hasattr(made, "commit") and (hasattr(made, "__enter__") or hasattr(made, "__aenter__")):
+            # Until it is entered, the manager of a method has the method's arguments.
+            self._pool = next(iter(getattr(made, "args", ())), None)
             made = await self._enter(made)
         self._handle = made
         if _is(made, "sqlalchemy.orm", "Session") or _is(made, _ASYNC_SQLALCHEMY, "AsyncSession"):
@@ -173,6 +207,7 @@ class Connection:
         # Outside of workflows, the caller gets the function's own objects.
         plain.expire_on_commit = False
         await self._enter(session.begin())
+        self._pool = getattr(bind, "pool", None)
         connection = await self._done(session.connection())
         connection = getattr(connection, "sync_connection", connection)
         driver = connection.connection.driver_connection
@@ -181,20 +216,43 @@ class Connection:
             raise Permanent(f"the engine of {self._database.what} commits each statement; use one without AUTOCOMMIT")
         self._execute, self._flush = execute, session.flush
         self._guard = lambda: self._without_ends(plain, connection)
+        if not plain.twophase and hasattr(connection, "_commit_impl"):
+            self._follow_commit(connection)
         if self.is_sqlite and not driver.in_transaction:
             await self.query("BEGIN IMMEDIATE")
+
+    def _follow_commit(self, connection: Any) -> None:
+        """SQLAlchemy has no event that comes after the commit and before all of the application's listeners."""
+        commit = connection._commit_impl
+
+        def followed() -> None:
+            self.commit = Commit.SENT
+            commit()
+            self._confirm()
+
+        connection._commit_impl, self._follows_commit = followed, True
+        self._cleanup.callback(delattr, connection, "_commit_impl")
+
+    def _confirm(self, kind: object = None, *_: object) -> None:
+        if kind is None and self.commit is Commit.SENT:
+            self.commit = Commit.CONFIRMED
 
     def _begin_django(self, alias: str) -> None:
         self._handle = connection = import_module("django.db").connections[alias]
         self._database.check_caller()
+        self._pool = getattr(connection, "pool", None)
         self._database.check_idle(connection.in_atomic_block or connection.get_autocommit())
         self._stack.callback(_close_if_broken, connection)
         self._attach(connection.vendor, connection.connection)
         self._stack.enter_context(import_module("django.db.transaction").atomic(alias))
+        # This is the first hook. Inside a `TestCase` there is no commit, and tests count the hooks.
+        if len(connection.atomic_blocks) == 1:
+            connection.on_commit(self._confirm)
         self._use_cursors(connection.cursor)
 
     async def _begin_psycopg(self, connection: Any) -> None:
         self._attach("postgresql", connection)
+        self._stack.push(self._confirm)
         await self._enter(connection.transaction())
         self._use_cursors(lambda: connection.cursor(row_factory=sys.modules["psycopg.rows"].tuple_row))
 
@@ -206,13 +264,19 @@ class Connection:
 
         def end(kind: object, *_: object) -> None:
             if getattr(connection, "autocommit", None) is True:
-                connection.execute("ROLLBACK" if kind else "COMMIT")
+                try:
+                    connection.execute("ROLLBACK" if kind else "COMMIT")
+                finally:
+                    # A refused commit leaves the transaction open.
+                    if connection.in_transaction:
+                        connection.execute("ROLLBACK")
             else:
                 connection.__exit__(kind, *_)
 
         self._attach("sqlite", connection)
         if not connection.in_transaction:
             connection.execute("BEGIN IMMEDIATE")
+        self._stack.push(self._confirm)
         self._stack.push(end)
         self._execute, self._guard = execute, self._without_sqlite_ends
 
@@ -229,6 +293,7 @@ class Connection:
 
     def _attach(self, dialect: str, driver: Any) -> None:
         """Notes the dialect, and how the driver's connection can be cut."""
+        self.driver, self._pool = driver, None
         if dialect not in ("postgresql", "sqlite"):
             raise Permanent(f"the database of {self._database.what} is {dialect}; use PostgreSQL or SQLite")
         self.is_sqlite = dialect == "sqlite"
@@ -283,6 +348,10 @@ class Connection:
 
     async def _done(self, result: Any) -> Any:
         return await result if self._database.is_async and inspect.isawaitable(result) else result
+
+
+class _Discarded(Exception):
+    """Makes the libraries' context managers roll back."""
 
 
 def _close_if_broken(connection: Any) -> None:

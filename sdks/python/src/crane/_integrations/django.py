@@ -6,52 +6,27 @@ import importlib
 import os
 import sys
 import threading
-import time
 from collections.abc import Collection, Generator
 from contextlib import contextmanager, suppress
 from typing import Any
 
 from .._engine.scope import current, running_loop
+from .._engine.transaction_permits import Permit, Source
 from .._protocol.tool_context import is_in_tool
+from .._support.blocking import finish
 
-_MOST_YOUNG = 12
-_YOUNG_SECONDS = 2.0
-
-
-class _Burst:
-    """Hundreds of workflows may begin at once, and would each connect. So only a few of their connections may be young.
-
-    Older ones do not count, so that slow steps delay others only a little, and never wait for each other.
-    """
-
-    def __init__(self) -> None:
-        self._changed = threading.Condition()
-        self._young: dict[object, float] = {}
-
-    def enter(self, connection: object) -> None:
-        with self._changed:
-            self._young.pop(connection, None)
-            while len(self._young) >= _MOST_YOUNG:
-                oldest, since = next(iter(self._young.items()))
-                if (left := since + _YOUNG_SECONDS - time.monotonic()) > 0:
-                    self._changed.wait(left)
-                else:
-                    del self._young[oldest]
-            self._young[connection] = time.monotonic()
-
-    def leave(self, connection: object) -> None:
-        with self._changed:
-            if self._young.pop(connection, None):
-                self._changed.notify()
+# Older connections do not count, so that slow steps delay others only a little, and never wait for each other.
+_PERMIT_SECONDS = 2.0
 
 
 class _Opened(threading.local):
     def __init__(self) -> None:
         self.connections: set[Any] = set()
         """The connections that steps, tools and workflows have opened in this thread."""
+        self.permits: dict[Any, Permit] = {}
 
 
-_burst, _opened = _Burst(), _Opened()
+_opened = _Opened()
 
 
 def is_loaded() -> bool:
@@ -93,11 +68,14 @@ def is_in_task() -> bool:
 
 
 def on_connect(connection: Any, /) -> None:
-    """Notes a connection that is about to be opened, and delays it in a burst."""
+    """Notes a connection that is about to be opened, and waits for its permit. A transaction has one already."""
     _opened.connections.add(connection)
     has_own_limit = connection.vendor == "sqlite" or connection.settings_dict["OPTIONS"].get("pool")
-    if current.get() and not has_own_limit and not running_loop():
-        _burst.enter(connection)
+    scope = current.get()
+    if scope and not scope.permit and not has_own_limit and not running_loop():
+        source = Source("Django", database=(__name__, connection.alias))
+        permit = _opened.permits.setdefault(connection, Permit(source, _PERMIT_SECONDS))
+        finish(permit.wait(False, lambda: scope.is_closed))
 
 
 def _is_busy(connection: Any) -> bool:
@@ -118,7 +96,8 @@ def _release(kept: Collection[Any]) -> None:
             # The step has had its effect, and must not fail because of its connection.
             with suppress(Exception):
                 one.close()
-            _burst.leave(one)
+            if permit := _opened.permits.pop(one, None):
+                permit.release()
 
 
 def _is_broken(connection: Any) -> bool:
@@ -128,8 +107,8 @@ def _is_broken(connection: Any) -> bool:
 
 def _forget() -> None:
     """A child that was forked must not close its parent's connections."""
-    global _burst, _opened
-    _burst, _opened = _Burst(), _Opened()
+    global _opened
+    _opened = _Opened()
 
 
 if hasattr(os, "register_at_fork"):

@@ -31,6 +31,9 @@ class TransactionSettings(SharedOptions, total=False):
     """The name of the step, by default that of the function."""
     ignore: Collection[str]
     """Parameters that are neither recorded nor compared."""
+    max_connections: int
+    """It waits while this many transactions of the process are open in its database. Default: the environment variable
+    `CRANE_MAX_CONNECTIONS`, or 8."""
 
 
 def transaction(
@@ -55,8 +58,9 @@ def transaction(
     def decorate(function: Callable[..., Any]) -> Any:
         described = Described(function)
         name = settings.get("name") or described.name
-        own = Database(database, f'transaction "{name}"', described.is_async)
-        options = {"timeout": _TIMEOUT, **settings, "name": name, "transaction": own.check_caller}
+        own = Database(database, f'transaction "{name}"', described.is_async, settings.get("max_connections"))
+        options = {"timeout": _TIMEOUT, **settings, "name": name, "transaction": own.check_caller, "source": own.source}
+        options.pop("max_connections", None)
         return decorator(options)(_in_transaction(function, described, own))
 
     return decorate
@@ -87,13 +91,14 @@ def _in_transaction(function: Callable[..., Any], described: Described, database
 async def _run(database: Database, bind: Callable[[], Callable[[Any], Any]]) -> Any:
     scope = current.get()
     if scope and scope.call and scope.call.form.transaction == database.check_caller and not scope.outlasts:
-        attempt = Transaction(scope.call, scope, scope.reference, lambda: Connection(database))
+        assert scope.permit
+        attempt = Transaction(scope.call, scope, scope.permit, database.habits, lambda: Connection(database))
         # An attempt that finds its row has its result, whatever the arguments are by now.
         scope.committed = await attempt.run(lambda db: recorded_inputs.restore(scope, bind)()(db))
         return None
     database.check_caller()
     if (undo := due_undo.get()) and undo.form.transaction == database.check_caller:
         due_undo.set(None)
-        return await undo.run(lambda: Connection(database), bind())
+        return await undo.run(database.source, database.is_async, lambda: Connection(database), bind())
     async with Connection(database) as connection:
         return await connection.call(bind())
