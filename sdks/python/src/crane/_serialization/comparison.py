@@ -139,7 +139,7 @@ def _members(value: object, own: Mapping[Any, Any], back: Any, declared: Declare
     theirs = cast(Mapping[Any, Any], back) if isinstance(back, Mapping) else fields(back) or {}
     sent, got = _aliases(type(value))[0], _aliases(type(cast(object, back)))[1]
     for name, one in own.items():
-        key = name if name in theirs else sent.get(name) or got.get(name, name)
+        key: Any = name if name in theirs else sent.get(name) or got.get(name)
         if key in theirs and not (own is not value and name.startswith("_")):
             yield name, one, theirs[key], declared.at(got.get(name, name))
 
