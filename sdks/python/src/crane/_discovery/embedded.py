@@ -6,7 +6,6 @@ import json
 import os
 import subprocess
 import sys
-import threading
 import time
 from collections import Counter
 from contextlib import suppress
@@ -16,6 +15,7 @@ from pathlib import Path
 from .._errors import Error, embedded_urls
 from .._http.endpoint import Embedded
 from .._support.detached import start_thread
+from .._support.greenlets import ModuleLock
 from .binary import binary
 
 _CLOSING_SECONDS = 10
@@ -25,7 +25,7 @@ _ON_WINDOWS = (
     "server, which may run in WSL"
 )
 
-_lock = threading.Lock()
+_lock = ModuleLock()
 _attachments: dict[Path | None, "Attachment"] = {}
 # A program may change its directory later.
 _script = os.path.abspath(getattr(sys.modules.get("__main__"), "__file__", None) or "interactive")
@@ -149,7 +149,7 @@ def _leave() -> None:
 def _forget() -> None:
     """A child that was forked must neither keep its parent's node alive nor clear its parent's notes."""
     global _lock
-    _lock = threading.Lock()
+    _lock = ModuleLock()
     for node in _attachments.values():
         node.close(False)
     _attachments.clear()

@@ -16,12 +16,8 @@ from .._support import frames
 from .identity import has_json
 from .scope import running_loop
 
-
-class _Job(threading.local):
-    callers: frozenset[str] = frozenset()
-
-
-_job = _Job()
+_jobs: dict[int, frozenset[str]] = {}
+"""The callers of the jobs that run, by thread. A `threading.local` from before gevent's patches would be shared."""
 _tasks: "weakref.WeakKeyDictionary[Any, frozenset[str]]" = weakref.WeakKeyDictionary()
 
 
@@ -43,7 +39,8 @@ def packages() -> frozenset[str]:
     """The packages whose code has led to the running code."""
     task = asyncio.current_task() if running_loop() else None
     starters = _tasks.get(task, ()) if task else ()
-    return _job.callers.union(starters, map(frames.package_of, frames.outward(frames.caller(1))))
+    of_job = _jobs.get(threading.get_ident(), frozenset[str]())
+    return of_job.union(starters, map(frames.package_of, frames.outward(frames.caller(1))))
 
 
 def note_task(task: object, coroutine: Any) -> None:
@@ -60,13 +57,13 @@ def note_task(task: object, coroutine: Any) -> None:
 
 def is_in_job() -> bool:
     """Whether this thread runs a job that a workflow has given to a pool."""
-    return bool(_job.callers)
+    return bool(_jobs.get(threading.get_ident()))
 
 
 def run_job(callers: frozenset[str], job: Callable[[], Any]) -> Any:
     """Runs the job of a thread pool that these packages have submitted."""
-    _job.callers = callers
+    _jobs[thread := threading.get_ident()] = callers
     try:
         return job()
     finally:
-        del _job.callers
+        del _jobs[thread]

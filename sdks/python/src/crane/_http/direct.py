@@ -37,8 +37,10 @@ class DirectConnection(Generic[B]):
         self._head = endpoint.open_head("POST", path, headers)
         self._response: Response | None = None
         self._loop: asyncio.AbstractEventLoop | None = None
-        self._poll = select.poll()
-        self._poll.register(opened, select.POLLIN)
+        # eventlet removes `poll`. Its own `select` takes any descriptor, unlike that of the system.
+        self._poll = select.poll() if hasattr(select, "poll") else None
+        if self._poll:
+            self._poll.register(opened, select.POLLIN)
 
     @property
     def is_closed(self) -> bool:
@@ -52,7 +54,9 @@ class DirectConnection(Generic[B]):
 
     def wait(self, seconds: float) -> bool:
         """Blocks until there is something to receive, and returns whether there is. It needs no lock."""
-        return bool(self._poll.poll(1000 * seconds))
+        if self._poll:
+            return bool(self._poll.poll(1000 * seconds))
+        return self.is_closed or bool(select.select([self._socket], [], [], seconds)[0])
 
     def send(self, batch: B, body: bytes) -> bool:
         """Sends a request. Returns whether all of it has left."""

@@ -34,13 +34,14 @@ class _Collection:
         gc.callbacks.append(self._on_phase)
 
     def _on_unraisable(self, error: Any) -> None:
-        if self.thread == threading.get_ident() and _is_from_closing(error):
+        if self.thread and self.thread == threading.get_ident() and _is_from_closing(error):
             self._errors.append(error)
         else:
             self._report(error)
 
     def _on_phase(self, phase: str, _: object) -> None:
-        self.thread = threading.get_ident() if phase == "start" else None
+        # At the very end, gevent's `get_ident` may raise.
+        self.thread = threading.get_ident() if phase == "start" and not sys.is_finalizing() else None
         errors, self._errors = self._errors, []
         for error in () if self.has_abandoned_task else errors:
             self._report(error)

@@ -32,6 +32,7 @@ from .._integrations import (
     state_tools,
 )
 from .._model_proxy import unrecorded_io
+from .._support import greenlets
 from . import abandoned_tasks, isolation, monitoring, task_order, tasks
 from .wrap import Hook
 
@@ -345,6 +346,19 @@ TABLE: tuple[Patch | Registration, ...] = (
         _QUERIES,
         stays=True,
         listeners={"sqlalchemy": databases.listen_to_sqlalchemy},
+    ),
+    Registration(
+        ("gevent.events.subscribers",),
+        When.WORKER,
+        "It refuses a `patch_all()` that comes while a worker serves, which would make that worker hang.",
+        stays=True,
+        listeners={"gevent.events": greenlets.listen_to_gevent},
+    ),
+    Registration(
+        ("greenlet.settrace",),
+        "from the first worker on, if gevent or eventlet has patched threads",
+        "It gives each greenlet a running event loop of its own, as a thread has. It calls an earlier hook.",
+        stays=True,
     ),
     Registration(
         ("sys.meta_path",),

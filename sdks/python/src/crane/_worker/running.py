@@ -44,7 +44,12 @@ class _Background:
             if self.is_begun or not self.holders:
                 return
             self.is_begun = True
-        serving.in_background(self._serve())
+        try:
+            serving.in_background(self._serve)
+        except RuntimeError as error:
+            self.service.error = error
+            self.service.end()
+            raise
 
     async def _serve(self) -> None:
         with suppress(Exception):

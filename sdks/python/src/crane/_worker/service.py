@@ -34,6 +34,7 @@ from .._patches.table import When
 from .._protocol import replay_worker
 from .._protocol.ledger import Ledger
 from .._serialization.values import encode, present
+from .._support import greenlets
 from .._support.blocking import finish
 from .._support.thread_pool import ThreadPool
 from .._workflow.tool import PROTECTIONS, Tool
@@ -64,7 +65,10 @@ if hasattr(os, "register_at_fork"):
 
 def service_of(worker: "Worker") -> "Service | None":
     """What serves a worker because the program has asked for that."""
-    return next((one for one in _services.get(worker, [])[::-1] if not one.is_implicit), None)
+    service = next((one for one in _services.get(worker, [])[::-1] if not one.is_implicit), None)
+    if service and service.loop:
+        greenlets.check(service.loop)
+    return service
 
 
 def renew(worker: "Worker") -> None:
@@ -184,7 +188,7 @@ class Service:
         stop, hurry = map(asyncio.wrap_future, self.stops)
         self.announce()
         try:
-            with applied(When.WORKER), self._patches, closing(ThreadPool()) as threads:
+            with greenlets.serving(self.loop), applied(When.WORKER), self._patches, closing(ThreadPool()) as threads:
                 await self._serve(threads, stop, hurry, on_ready)
         except Exception as error:
             self.error, self._was_stopped = error, stop.done()

@@ -10,13 +10,13 @@ import contextvars
 import logging
 import os
 import sys
-import threading
 import time
-from collections.abc import AsyncGenerator, Coroutine, Generator
+from collections.abc import AsyncGenerator, Callable, Coroutine, Generator
 from contextlib import ExitStack, asynccontextmanager, contextmanager, suppress
 from typing import TYPE_CHECKING, Any
 
 from .._engine.scope import running_loop
+from .._support import greenlets
 from .._support.detached import detached, start_thread
 from .service import Service, service_of
 
@@ -44,7 +44,7 @@ class _Shared:
             await self.service.serve()
 
 
-_lock = threading.Lock()
+_lock = greenlets.ModuleLock()
 # By process, since a fork does not copy the thread of a loop.
 _loops: dict[int, asyncio.AbstractEventLoop] = {}
 _shared: "dict[tuple[Worker, asyncio.AbstractEventLoop], _Shared]" = {}
@@ -168,10 +168,13 @@ def end_lingering() -> None:
     concurrent.futures.wait([shared.ended for shared in list(_ending)])
 
 
+greenlets.before_patch.append(end_lingering)
+
+
 def _forget() -> None:
     """A child that was forked has none of the threads of its parent's workers."""
     global _lock
-    _lock = threading.Lock()
+    _lock = greenlets.ModuleLock()
     _shared.clear()
     _lingering.clear()
     _ending.clear()
@@ -226,9 +229,10 @@ def used_loop() -> asyncio.AbstractEventLoop | None:
     return _loops.get(os.getpid())
 
 
-def in_background(coroutine: Coroutine[Any, Any, None]) -> None:
-    """Runs a coroutine on the loop of `run`."""
-    _start(coroutine, _background_loop())
+def in_background(function: Callable[[], Coroutine[Any, Any, None]]) -> None:
+    """Runs an async function on the loop of `run`. Raises `RuntimeError` if that loop cannot work."""
+    loop = _background_loop()
+    _start(function(), loop)
 
 
 def _start(coroutine: Coroutine[Any, Any, None], loop: asyncio.AbstractEventLoop) -> concurrent.futures.Future[None]:
@@ -239,6 +243,7 @@ def _background_loop() -> asyncio.AbstractEventLoop:
     """One loop for all calls of `run`: the clients that a module has made stay bound to the first that they meet."""
     with _lock:
         if not (loop := used_loop()):
-            loop = _loops[os.getpid()] = detached(asyncio.new_event_loop)
+            loop = _loops[os.getpid()] = detached(greenlets.new_loop)
             start_thread("crane-loop", loop.run_forever)
-        return loop
+    greenlets.check(loop)
+    return loop
