@@ -39,6 +39,15 @@ class _UndoTarget(Protocol):
     def hint(self, parameter: str, /) -> Any: ...
 
 
+class Transactional(Protocol):
+    """The database of a step that is a transaction."""
+
+    source: "Source"
+
+    def __call__(self) -> None:
+        """Raises if the calling code must not begin a transaction."""
+
+
 class Retry(TypedDict, total=False):
     """How failed attempts are repeated, as in plans."""
 
@@ -157,9 +166,6 @@ def merged(options: Mapping[str, Any], changes: Mapping[str, Any]) -> dict[str, 
 class Form:
     """A target with options, encoded once. Raises `TypeError` or `ValueError` for an invalid option."""
 
-    source: "Source | None" = None
-    """Where a transaction gets its connections."""
-
     only_waits = False
     """Whether its body does nothing but wait, and so is stopped as soon as nothing awaits the call."""
 
@@ -188,8 +194,7 @@ class Form:
             given |= reconciling(given, self.what)
         self.is_once = given.get("idempotent") is False
         self.is_pure = bool(given.get("pure"))
-        self.transaction: Callable[[], None] | None = given.pop("transaction", None)
-        """Set for a transaction. It raises if the calling code must not begin one."""
+        self.transaction: Transactional | None = given.pop("transaction", None)
         if self.transaction and (self.is_once or self.is_pure or "replay" in given):
             raise TypeError(f"{self.what} is a transaction; remove idempotent, reconcile, pure and replay from it")
         if _boolean("interruptible", given.pop("interruptible", False), self.what):
@@ -215,7 +220,7 @@ class Form:
         if self.is_local:
             given["idempotent"] = not self.is_once
         if self.transaction:
-            self.source, given["transaction"] = given.pop("source"), True
+            given["transaction"] = True
         if given.get("replay", "enter") != "enter":
             raise ValueError(f'invalid replay {given["replay"]!r} of {self.what}; use "enter", or leave it out')
         # A node of an earlier release refuses the option.

@@ -51,11 +51,11 @@ def start(attempt: "Attempt", call: Call, start: dict[str, Any], asked_at: float
 
 def _has_permit(attempt: "Attempt", call: Call, scope: Scope) -> bool:
     """A transaction waits for its permit without a thread or a task."""
-    if not call.form.source:
+    if not call.form.transaction:
         return True
     host, seconds = attempt.host, (call.form.timeout or math.inf) + _PERMIT_SLACK_SECONDS
     # The holders of the other permits may need the loop that this call blocks.
-    scope.permit = permit = Permit(call.form.source, seconds, is_forced=scope.holds_loop)
+    scope.permit = permit = Permit(call.form.transaction.source, seconds, is_forced=scope.holds_loop)
 
     def resume() -> None:
         if scope.is_closed:

@@ -72,6 +72,8 @@ class Database:
             blocks = import_module("django.db").connections[self.alias].atomic_blocks
             self.check_idle(all(getattr(block, "_from_testcase", False) for block in blocks))
 
+    __call__ = check_caller
+
     def check_idle(self, is_idle: bool) -> None:
         """Raises for a connection that is in a transaction already."""
         if not is_idle:

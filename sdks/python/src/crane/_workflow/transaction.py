@@ -59,7 +59,7 @@ def transaction(
         described = Described(function)
         name = settings.get("name") or described.name
         own = Database(database, f'transaction "{name}"', described.is_async, settings.get("max_connections"))
-        options = {"timeout": _TIMEOUT, **settings, "name": name, "transaction": own.check_caller, "source": own.source}
+        options = {"timeout": _TIMEOUT, **settings, "name": name, "transaction": own}
         options.pop("max_connections", None)
         return decorator(options)(_in_transaction(function, described, own))
 
@@ -90,14 +90,14 @@ def _in_transaction(function: Callable[..., Any], described: Described, database
 
 async def _run(database: Database, bind: Callable[[], Callable[[Any], Any]]) -> Any:
     scope = current.get()
-    if scope and scope.call and scope.call.form.transaction == database.check_caller and not scope.outlasts:
+    if scope and scope.call and scope.call.form.transaction is database and not scope.outlasts:
         assert scope.permit
         attempt = Transaction(scope.call, scope, scope.permit, database.habits, lambda: Connection(database))
         # An attempt that finds its row has its result, whatever the arguments are by now.
         scope.committed = await attempt.run(lambda db: recorded_inputs.restore(scope, bind)()(db))
         return None
     database.check_caller()
-    if (undo := due_undo.get()) and undo.form.transaction == database.check_caller:
+    if (undo := due_undo.get()) and undo.form.transaction is database:
         due_undo.set(None)
         return await undo.run(database.source, database.is_async, lambda: Connection(database), bind())
     async with Connection(database) as connection:
