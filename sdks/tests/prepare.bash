@@ -121,6 +121,17 @@ prepare_hosts() {
     fi
 }
 
+# Prisma would download its engine for migrations, which generating a client does not use, and look for updates.
+add_prisma() {
+    local packages
+    packages=$(node_environment prisma@7.10.1 @prisma/client@7.10.1 @prisma/adapter-pg@7.10.1)/node_modules
+    ln -s "$packages/@prisma" "$SDK_NODE_MODULES"
+    cp "$sdks/tests/transactions/schema.prisma" "$SDK_BUILD/installed"
+    echo '{"type": "module"}' >"$SDK_BUILD/installed/package.json"
+    (cd "$SDK_BUILD/installed" && PRISMA_SCHEMA_ENGINE_BINARY=/bin/false CHECKPOINT_DISABLE=1 \
+        "$sdks/../.ci/isolated" 120 "$packages/.bin/prisma" generate >/dev/null)
+}
+
 prepare_transactions() {
     local packages
     packages=$(node_environment pg@8.23.1 @types/pg@8.23.1 @types/node@22.19.0 drizzle-orm@0.45.4 kysely@0.29.10)
@@ -128,6 +139,7 @@ prepare_transactions() {
     PATH=$(conda_environment nodejs=22)/bin:$PATH
     transpile_sdk "$SDK_NODE_MODULES"
     ! is_full || add_typed_sdk
+    ! is_full || add_prisma
     ln -sf "$packages"/node_modules/{pg,drizzle-orm,kysely,@types} "$SDK_NODE_MODULES"
     cp "$sdks"/tests/transactions/*.mjs "$SDK_BUILD/installed"
     esbuild --log-level=warning "$sdks/typescript/test/cases/world.ts" --outfile="$SDK_BUILD/installed/world.mjs"

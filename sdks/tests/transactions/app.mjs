@@ -3,6 +3,7 @@
 import { current, Permanent, step, transaction } from 'crane-runtime'
 import pg from 'pg'
 import { z } from 'zod'
+import { executeInOrm, orms } from './orms.mjs'
 import { isOpen, passage, settings, worker, write } from './world.mjs'
 
 const { sqlite } = await import(`${process.cwd()}/sqlite.mts`)
@@ -31,6 +32,7 @@ const databases = {
     },
     query: async (db, sql, values) => (await db.query(sql, values)).rows,
   },
+  ...(await orms(server)),
   'interface.db': sqlite('interface.db'),
 }
 
@@ -60,7 +62,7 @@ async function hook(action) {
 }
 
 async function book(db, script) {
-  const execute = async (sql) => (db.exec ? db.exec(sql) : db.query(sql))
+  const execute = async (sql) => executeInOrm(db, sql) ?? (db.exec ? db.exec(sql) : db.query(sql))
   note('called')
   for (const line of script) {
     if (line === 'wait') await gate('inside')

@@ -25,10 +25,12 @@ import crane
 from harness import BUILD, SDKS
 from workflows.sites import Case, Site
 
+ORMS = ["drizzle", "kysely", *(["prisma"] if (BUILD / "installed/generated").exists() else [])]
+"""The libraries for which the manual prints an adapter."""
 LIBRARIES = {
     ("python", "postgresql"): "sqlalchemy psycopg2 async_sqlalchemy asyncpg django psycopg async_psycopg pool".split(),
     ("python", "sqlite"): ["sqlalchemy.db", "async_sqlalchemy.db", "django.db", "sqlite3.db"],
-    ("typescript", "postgresql"): ["pg", "interface"],
+    ("typescript", "postgresql"): ["pg", "interface", *ORMS],
     ("typescript", "sqlite"): ["interface.db"],
 }
 BOOK = "INSERT INTO bookings (claim) VALUES ('RUN')"
@@ -86,6 +88,9 @@ class Office(Site):
         self.settings = {"slots": 64, "workflow_slots": 100}
         self._stack = stack
         (folder / "sqlite.mts").write_text(printed("node:sqlite"))
+        (folder / "node_modules").symlink_to(BUILD / "installed/node_modules")
+        for orm in ORMS:
+            (folder / f"{orm}.mts").write_text(printed(f"const from{orm.title()}"))
         for library in LIBRARIES[language, "postgresql"]:
             self.admin.execute(f"{_SCHEMA.format(library)}; {printed('CREATE TABLE')} RESET ROLE")
         for library in LIBRARIES[language, "sqlite"]:

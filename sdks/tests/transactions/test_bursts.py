@@ -10,7 +10,7 @@ import pytest
 from kit import Postgres, eventually
 
 import crane
-from transactions.office import BOOK, Office, Runs
+from transactions.office import BOOK, ORMS, Office, Runs
 
 # Different functions and pools, which lead to one database.
 LIBRARIES = {"python": ["psycopg", "async_psycopg", "django"], "typescript": ["pg", "interface"]}
@@ -94,6 +94,21 @@ def test_without_the_limit_the_application_is_refused_but_no_attempt_is_used(off
     with application(office) as errors, office.holding(2):
         groups = crowd(office, 60)
         eventually(lambda: errors and "waits for a free connection" in office.log(), office.log)
+    assert {(runs.author(), runs.written()) for runs in groups} == {(1, (1, 1))}
+
+
+@pytest.mark.long
+@pytest.mark.parametrize("language", ["typescript"])
+@pytest.mark.parametrize("orm", ORMS)
+def test_an_orm_keeps_the_limit_and_waits_for_a_database_that_allows_less(office: Office, orm: str) -> None:
+    office.libraries = [orm]
+    office.admin.execute(f"ALTER ROLE {orm} CONNECTION LIMIT 3")
+    with office.holding(2):
+        groups = crowd(office, 30)
+        eventually(lambda: "waits for a free connection" in office.log(), office.log)
+        office.admin.execute(f"ALTER ROLE {orm} CONNECTION LIMIT -1")
+        await_gate(office, PERMITS)
+        assert calls(groups) == PERMITS
     assert {(runs.author(), runs.written()) for runs in groups} == {(1, (1, 1))}
 
 

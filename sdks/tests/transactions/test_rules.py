@@ -4,7 +4,7 @@ from signal import SIGKILL
 
 import pytest
 
-from transactions.office import BOOK, THRICE, Office, Runs
+from transactions.office import BOOK, ORMS, THRICE, Office, Runs
 
 on_postgres = pytest.mark.parametrize("dialect", ["postgresql"])
 
@@ -38,7 +38,7 @@ def test_a_mistake_fails_at_once_and_writes_nothing(office: Office, line: str, t
     ("language", "dialect"), [("python", "postgresql"), ("python", "sqlite"), ("typescript", "postgresql")]
 )
 def test_a_librarys_way_to_end_the_transaction_is_refused(office: Office, line: str) -> None:
-    office.libraries = [one for one in office.libraries if one != "interface"]
+    office.libraries = [one for one in office.libraries if one not in ("interface", *ORMS)]
     runs = office.book(BOOK, line, BOOK, retry=THRICE)
     assert (runs.failure("must not be ended"), runs.written()) == (("permanent", 1), (0, 0))
 
