@@ -6,7 +6,6 @@ mod filters;
 mod follow_link;
 mod fork;
 mod fork_key;
-mod fork_running;
 mod last;
 mod list;
 mod messages;

@@ -24,13 +24,13 @@ use crate::live::names;
 use crate::output;
 
 pub(super) use advice::{
-    input_line, print_late_results, print_late_results_below, print_unknown_calls,
-    print_withheld_undos, returned_undo, unknown_outcomes, with_flags,
+    print_late_results, print_late_results_below, print_unknown_calls, print_withheld_undos,
+    returned_undo, unknown_outcomes, with_flags,
 };
 pub(super) use answers::{how_to_answer, how_to_decide, how_to_signal};
-pub(super) use children::{ChildrenInDoubt, running_below};
+pub(super) use children::ChildrenInDoubt;
 pub(super) use doubts::{how_to_settle_all, how_to_settle_call};
-pub(super) use repeats::{names, steps};
+pub(super) use repeats::{NAMED, names, steps};
 
 /// The option that a command needs to execute a workflow in its own process.
 pub(super) const WORK: &str = " --work \"COMMAND\"";

@@ -43,14 +43,12 @@ impl Runtime {
     /// # Errors
     /// When the request is invalid, or its source cannot be read.
     pub async fn preview(&self, request: &Request) -> Result<Preview, SubmitError> {
-        Ok(Box::pin(self.preview_with_completed_calls(request))
-            .await?
-            .0)
+        Ok(Box::pin(self.preview_with_standing_calls(request)).await?.0)
     }
 
-    /// As [`Runtime::preview`], with the completed at-most-once calls that the fork may make again.
+    /// As [`Runtime::preview`], with the at-most-once calls that the fork may make again.
     #[doc(hidden)]
-    pub async fn preview_with_completed_calls(
+    pub async fn preview_with_standing_calls(
         &self,
         request: &Request,
     ) -> Result<(Preview, Vec<StandingCall>), SubmitError> {
@@ -60,9 +58,7 @@ impl Runtime {
         };
         let fork = Box::pin(self.check_request(&unguarded, None)).await?;
         let outlook = Box::pin(self.outlook(request, fork)).await?;
-        let mut completed = outlook.standing;
-        completed.retain(|call| call.state == EffectState::Done);
-        Ok((outlook.preview, completed))
+        Ok((outlook.preview, outlook.standing))
     }
 
     /// Checks the guard of a fork as [`Runtime::submit`] would, on any node. No run is created.

@@ -68,7 +68,7 @@ pub use bulk::{BulkPreview, BulkRequest};
 pub use cap::{Cap, CapSettings};
 pub use check::effects::{CallDoubt, OutcomeQuestion, PossibleEffect, UndoOptions};
 #[doc(hidden)]
-pub use check::effects::{CompletedCall, FoundResult, LateSettlement};
+pub use check::effects::{FoundResult, LateSettlement, StandingCall};
 pub use check::{NewOutcomeCheck, OutcomeCheck};
 pub use cluster::{Cluster, Member, MemberLoad, MemberReport, ShardOwner, WaitingCalls};
 pub use declaration::{BreakerSettings, ToolDeclaration};

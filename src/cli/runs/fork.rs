@@ -7,17 +7,14 @@ use std::collections::BTreeSet;
 use std::path::PathBuf;
 
 use clap::Args;
-use crane_api_types::{CompletedCall, ErrorType, ForkPreview, ForkRequest, OneOrMany, Run};
+use crane_api_types::{ErrorType, ForkPreview, ForkRequest, OneOrMany, Run, StandingCall};
 use crane_client::{Client, Error};
 use crane_core::RunId;
 use serde_json::Value;
 
 use super::fork_key::default_key;
-use super::fork_running;
 use super::reference::Reference;
-use super::repeats::{
-    Guard, confirm_named, confirm_named_below, print_findings, read, read_preview,
-};
+use super::repeats::{Guard, confirm_named, foreseen, print_findings, read, read_preview};
 use crate::cli::failure::Failure;
 use crate::cli::format::Shape;
 use crate::cli::launch::{Launch, Started};
@@ -151,7 +148,7 @@ impl Forking {
         match self.arguments.output {
             Shape::Json => output::print_json(&json)?,
             Shape::Text => {
-                let completed: Option<Vec<CompletedCall>> = read(&json["completed_calls"])?;
+                let completed: Option<Vec<StandingCall>> = read(&json["completed_calls"])?;
                 let completed = completed.unwrap_or_default();
                 print_preview(&preview, &completed, warning, &self.arguments)?;
             }
@@ -167,35 +164,20 @@ impl Forking {
     ) -> Result<(Value, ForkPreview, Option<String>), Failure> {
         let json = client.preview_fork_json(source, &self.edits).await;
         let json = json.map_err(|error| self.refused(error))?;
-        let (preview, ended) = read_preview::<ForkPreview>(client, &json).await?;
-        let running = Box::pin(fork_running::warning(client, source, &preview)).await;
-        let warning = ended
-            .into_iter()
-            .chain(running)
-            .reduce(|all, next| format!("{all}\n{next}"));
+        let (preview, warning) = read_preview(client, &json).await?;
         Ok((json, preview, warning))
     }
 
-    /// Asks on a terminal before the fork repeats calls that may have had an effect. Without one, it returns the warning
-    /// for a detached fork, whose own warnings the command never shows.
-    async fn confirm(&self, client: &Client, source: RunId) -> Result<Option<String>, Failure> {
-        match Guard::new(false, true) {
-            guard @ Guard::Asks(_) => {
-                let (_, _, warning) = Box::pin(self.foresee(client, source)).await?;
-                if let Some(warning) = warning {
-                    let advice =
-                        "if a call had its effect, retry its run with --assume STEP=OUTPUT";
-                    guard.allow(&warning, advice).await?;
-                }
-                Ok(None)
-            }
-            // Only the request for the fork itself may fail a script.
-            _ if self.arguments.detach => {
-                let foreseen = Box::pin(self.foresee(client, source)).await;
-                Ok(foreseen.ok().and_then(|(_, _, warning)| warning))
-            }
-            _ => Ok(None),
+    /// Asks on a terminal before the fork repeats calls that may have had an effect. Returns whether there is a terminal.
+    async fn confirm(&self, client: &Client, source: RunId) -> Result<bool, Failure> {
+        let guard @ Guard::Asks(_) = Guard::new(false, true) else {
+            return Ok(false);
+        };
+        if let (_, _, Some(warning)) = Box::pin(self.foresee(client, source)).await? {
+            let advice = "if a call had its effect, retry its run with --assume STEP=OUTPUT";
+            guard.allow(&warning, advice).await?;
         }
+        Ok(true)
     }
 
     async fn start(&self, target: &Target) -> Result<u8, Failure> {
@@ -219,10 +201,9 @@ impl Forking {
                 let is_unchecked = run.status().is_ended() && run.unchecked_calls().next().is_some();
                 unchecked.set(is_unchecked.then_some(source));
                 let children = Box::pin(print_findings(client, &run)).await;
-                Box::pin(confirm_named(&run, repeat)).await?;
-                Box::pin(confirm_named_below(&children, repeat)).await?;
+                Box::pin(confirm_named(&run, &children, repeat)).await?;
             }
-            let unasked = Box::pin(self.confirm(client, source)).await?;
+            let has_terminal = Box::pin(self.confirm(client, source)).await?;
             let (fork, exists) = Box::pin(self.fork(client, source, key.as_deref())).await?;
             // If `key` is `None`, a random key was sent, so an existing fork comes from this command's own earlier
             // attempt.
@@ -233,7 +214,11 @@ impl Forking {
                     "fork {id} has already been made, and is {status}; no new run was started. To make another one, \
                      add --key with a new key"
                 ));
-            } else if let Some(warning) = unasked {
+            } else if *detach
+                && !has_terminal
+                && let Some(warning) = Box::pin(foreseen(client, fork.run_id)).await
+            {
+                // The command shows the warnings of a fork only if it follows it.
                 output::note(&format!("{warning}\nThe fork has started all the same."));
             }
             Ok(Started::new(fork, is_existing))
@@ -371,7 +356,7 @@ fn completed_warning(steps: &[&str]) -> Option<String> {
 }
 
 /// The lines of a preview about the completed at-most-once calls that the fork may make again.
-fn completed_lines(calls: &[CompletedCall], repeat: &[String]) -> Vec<String> {
+fn completed_lines(calls: &[StandingCall], repeat: &[String]) -> Vec<String> {
     let (mut lines, mut unnamed, mut seen) = (Vec::new(), Vec::new(), BTreeSet::new());
     let repeat = BTreeSet::from_iter(repeat.iter().map(String::as_str));
     for call in calls {
@@ -389,7 +374,7 @@ fn completed_lines(calls: &[CompletedCall], repeat: &[String]) -> Vec<String> {
 
 fn print_preview(
     preview: &ForkPreview,
-    completed: &[CompletedCall],
+    completed: &[StandingCall],
     effects: Option<String>,
     arguments: &Arguments,
 ) -> std::io::Result<()> {

@@ -3,22 +3,32 @@
 //!
 //! A request can carry a *guard*, an option that makes the node refuse it and list such calls.
 
-use crane_client::{Client, Error, PossibleEffect};
-use crane_core::Run;
+use crane_client::{Client, Error};
+use crane_core::event::ForkedCall;
 use crane_core::run::view::input_for_logs;
+use crane_core::{Run, RunId};
+use serde::Deserialize;
 use serde::de::DeserializeOwned;
 use serde_json::Value;
 
 use crate::cli::failure::Failure;
 use crate::cli::request::refuses_whole_body;
 use crate::cli::screen::terminal::Terminal;
-use crate::cli::watch::{self, ChildrenInDoubt};
+use crate::cli::watch::{self, ChildrenInDoubt, NAMED};
 use crate::output::{self, one_line};
 
-/// The most calls that a warning lists.
-pub(super) const NAMED: usize = 10;
 /// The longest input or error that is shown for a call, in characters.
 const CHARS: usize = 200;
+const MADE_AGAIN: &str = "may have had an effect, and would be made again";
+
+/// A call in one of the node's lists.
+#[derive(Deserialize)]
+struct ListedCall {
+    #[serde(flatten)]
+    at: ForkedCall,
+    /// How it has ended, if the list says so.
+    error: Option<String>,
+}
 
 /// What a command does about calls that may have had an effect.
 pub(super) enum Guard {
@@ -48,10 +58,10 @@ impl Guard {
             Ok(done) => return Ok(Ok(done)),
             Err(error) => error,
         };
-        match error.detail::<Vec<PossibleEffect>>("possible_effects") {
+        match error.detail::<Vec<ListedCall>>("possible_effects") {
             Some(calls) => {
-                self.allow(&describe(client, &calls, calls.len()).await, advice)
-                    .await?
+                let warning = describe(client, MADE_AGAIN, &calls, calls.len()).await;
+                self.allow(&warning, advice).await?
             }
             // An older server has no guard.
             None if refuses_whole_body(&error) && matches!(self, Self::Asks(_)) => {}
@@ -82,55 +92,59 @@ pub(super) async fn print_findings(client: &Client, run: &Run) -> ChildrenInDoub
     children
 }
 
-/// Asks a terminal once more if `repeat` names a call of the run whose result a look-up has found, since the user may
-/// have decided on the repeat before that.
-pub(super) async fn confirm_named(run: &Run, repeat: &[String]) -> Result<(), Failure> {
-    let found = run.found_results();
-    let steps = found.iter().map(|found| found.step.as_str());
-    let named = Vec::from_iter(steps.filter(|step| repeat.iter().any(|name| name == step)));
-    if named.is_empty() {
-        return Ok(());
-    }
-    let advice = format!("crane runs retry {} --assume STEP=OUTPUT", run.id);
-    confirm_found(&named.join(", "), &advice).await
-}
-
-/// As [`confirm_named`], for the calls in the children below the steps in `repeat`. Only a fork repeats these.
-pub(super) async fn confirm_named_below(
+/// Asks a terminal once more if `repeat` names a call whose result a look-up has found, since the user may have decided
+/// on the repeat before that. The call is the run's own, or in one of the `children` that are repeated with it.
+pub(super) async fn confirm_named(
+    run: &Run,
     children: &ChildrenInDoubt,
     repeat: &[String],
 ) -> Result<(), Failure> {
-    let named = children.below(repeat).into_iter().flat_map(|child| {
+    let own = (run.found_results().into_iter()).map(|found| found.step.to_string());
+    let own = Vec::from_iter(own.filter(|step| repeat.contains(step)));
+    let below = Vec::from_iter(children.below(repeat).into_iter().flat_map(|child| {
         let found = child.run.found_results().into_iter();
         found.map(move |found| format!("{} of the child run {}", found.step, child.run.id))
-    });
-    let named = Vec::from_iter(named);
-    if named.is_empty() {
-        return Ok(());
+    }));
+    let retry = format!("crane runs retry {} --assume STEP=OUTPUT", run.id);
+    let answer = "crane runs answer CHILD STEP --assume JSON, and then retry the source";
+    for (calls, command) in [(own, retry.as_str()), (below, answer)] {
+        if !calls.is_empty() {
+            let warning = format!(
+                "warning: a look-up has found a result for {}, so --repeat may have that effect twice",
+                calls.join(", ")
+            );
+            let advice = format!("to go on with that result: {command}");
+            Guard::new(false, true).allow(&warning, &advice).await?;
+        }
     }
-    let advice = "crane runs answer CHILD STEP --assume JSON, and then retry the source";
-    confirm_found(&named.join(", "), advice).await
+    Ok(())
 }
 
-async fn confirm_found(calls: &str, command: &str) -> Result<(), Failure> {
-    let warning = format!(
-        "warning: a look-up has found a result for {calls}, so --repeat may have that effect twice"
-    );
-    let advice = format!("to go on with that result: {command}");
-    Guard::new(false, true).allow(&warning, &advice).await
-}
-
-/// Parses a preview, and builds the warning about the calls in it that may have had an effect, if there are any.
+/// Parses a preview, and builds the warning about the calls in it that may have had an effect or are still running, if
+/// there are any.
 pub(super) async fn read_preview<T: DeserializeOwned>(
     client: &Client,
     preview: &Value,
 ) -> Result<(T, Option<String>), Failure> {
-    let Some(calls) = read::<Option<Vec<PossibleEffect>>>(&preview["possible_effects"])? else {
-        return Ok((read(preview)?, None));
-    };
     let runs: Option<usize> = read(&preview["runs_with_possible_effects"])?;
-    let warning = describe(client, &calls, runs.unwrap_or(calls.len())).await;
-    Ok((read(preview)?, Some(warning)))
+    let running = "are still running, and the fork may make them as well";
+    let mut warnings = Vec::new();
+    for (list, what) in [("possible_effects", MADE_AGAIN), ("running_calls", running)] {
+        if let Some(calls) = read::<Option<Vec<ListedCall>>>(&preview[list])? {
+            warnings.push(describe(client, what, &calls, runs.unwrap_or(calls.len())).await);
+        }
+    }
+    let warning = (!warnings.is_empty()).then(|| warnings.join("\n"));
+    Ok((read(preview)?, warning))
+}
+
+/// The warning about the calls that a fork has recorded as ones that it may make again, if it can be read and has any.
+pub(super) async fn foreseen(client: &Client, fork: RunId) -> Option<String> {
+    let fork = Box::pin(client.folded(fork)).await.ok()?;
+    let calls = fork.foreseen_repeats().iter().cloned();
+    let calls = Vec::from_iter(calls.map(|at| ListedCall { at, error: None }));
+    calls.first()?;
+    Some(describe(client, MADE_AGAIN, &calls, calls.len()).await)
 }
 
 pub(super) fn read<T: DeserializeOwned>(value: &Value) -> std::io::Result<T> {
@@ -138,27 +152,24 @@ pub(super) fn read<T: DeserializeOwned>(value: &Value) -> std::io::Result<T> {
 }
 
 /// The first of `total` calls, each with its error and with the input by which a person finds its effect.
-async fn describe(client: &Client, calls: &[PossibleEffect], total: usize) -> String {
-    let mut text =
-        "warning: these at-most-once calls may have had an effect, and would be made again:"
-            .to_owned();
-    for call in calls.iter().take(NAMED) {
+async fn describe(client: &Client, what: &str, calls: &[ListedCall], total: usize) -> String {
+    let mut text = format!("warning: these at-most-once calls {what}:");
+    for ListedCall { at: call, error } in calls.iter().take(NAMED) {
         text += &format!("\n  {} of run {}", call.step, call.run_id);
+        let mut error = error.clone();
         if let Ok(run) = Box::pin(client.folded(call.run_id)).await {
             if run.parent().is_some() && call.via != call.step {
                 text += &format!(", below step {}", call.via);
             }
-            let input = run
-                .find(call.step.as_str())
-                .and_then(|step| input_for_logs(&run, step));
-            text.extend(
-                input.map(|input| format!("\n    input: {}", one_line(input.as_str(), CHARS))),
-            );
+            let step = run.find(call.step.as_str());
+            let input = step.and_then(|step| input_for_logs(&run, step));
+            text.extend(input.map(|it| format!("\n    input: {}", one_line(it.as_str(), CHARS))));
+            error = error.or_else(|| Some(run.step(step?)?.error.as_ref()?.message.to_string()));
         }
         if call.step.as_str().ends_with(":undo") {
             text += "\n    this is an undo: a retry goes on as though it had taken nothing back";
         }
-        text += &format!("\n    error: {}", one_line(&call.error, CHARS));
+        text.extend(error.map(|error| format!("\n    error: {}", one_line(&error, CHARS))));
     }
     match total.saturating_sub(calls.len().min(NAMED)) {
         0 => text,

@@ -10,7 +10,7 @@ use crane_core::{Json, Run, RunStatus};
 use serde_json::Value;
 
 use super::reference::Reference;
-use super::repeats::{Guard, NAMED, confirm_named, print_findings};
+use super::repeats::{Guard, confirm_named, print_findings};
 use super::waiting;
 use crate::cli::failure::Failure;
 use crate::cli::format::Shape;
@@ -91,7 +91,8 @@ impl Retry {
             if !self.repeat.is_empty() {
                 let children = Box::pin(print_findings(client, &before)).await;
                 warn_of_unreached(&children, &self.repeat, &target.option());
-                Box::pin(confirm_named(&before, &self.repeat)).await?;
+                // A retry repeats no call of a child.
+                Box::pin(confirm_named(&before, &Default::default(), &self.repeat)).await?;
             }
             let retried = Box::pin(self.send(client, &before, &options)).await?;
             retried.map_err(|error| refused(error, &before, &self.repeat, &target))?;
@@ -146,7 +147,7 @@ fn warn_of_unreached(children: &ChildrenInDoubt, repeat: &[String], option: &str
         })
     });
     warnings
-        .take(NAMED)
+        .take(watch::NAMED)
         .for_each(|warning| output::note(&warning));
 }
 

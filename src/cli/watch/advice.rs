@@ -225,7 +225,7 @@ pub(in crate::cli) fn returned_undo(run: &Run) -> Option<Address> {
 }
 
 /// A further line with the input of a call, by which a person finds its effect.
-pub(in crate::cli) fn input_line(run: &Run, step: StepIndex) -> Option<String> {
+pub(super) fn input_line(run: &Run, step: StepIndex) -> Option<String> {
     let input = input_for_logs(run, step)?;
     let input = output::one_line(input.as_str(), INPUT_CHARS);
     Some(format!("\nThe input of {}: {input}", run.address(step)?))

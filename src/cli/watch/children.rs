@@ -1,5 +1,5 @@
-//! Finds the runs below a run that have a call in doubt, or that are still running. A call in doubt is settled in its own
-//! run, so a command that was given the parent has to name that run.
+//! Finds the runs below a run that have a call in doubt. Such a call is settled in its own run, so a command that
+//! was given the parent has to name that run.
 
 use crane_client::Client;
 use crane_core::{Address, Run, StepIndex, StepStatus};
@@ -27,13 +27,13 @@ impl ChildrenInDoubt {
     pub(in crate::cli) async fn of(run: &Run, client: &Client) -> Self {
         match run.first_held() {
             Some(_) => Self::anywhere_below(run, client).await,
-            None => Self(read(run, client, stopped_children, has_doubts).await),
+            None => Self(read(run, client, stopped_children).await),
         }
     }
 
     /// All children with calls in doubt, also those that are still running or have completed.
     pub(in crate::cli) async fn anywhere_below(run: &Run, client: &Client) -> Self {
-        Self(read(run, client, all_children, has_doubts).await)
+        Self(read(run, client, all_children).await)
     }
 
     pub(in crate::cli) fn runs(&self) -> impl Iterator<Item = &Run> {
@@ -47,18 +47,8 @@ impl ChildrenInDoubt {
     }
 }
 
-/// The runs below a run that have not ended.
-pub(in crate::cli) async fn running_below(run: &Run, client: &Client) -> Vec<Descendant> {
-    read(run, client, open_children, |run| !run.status().is_ended()).await
-}
-
 /// `children` returns the steps whose child runs are to be read, the most likely ones last.
-async fn read(
-    run: &Run,
-    client: &Client,
-    children: fn(&Run) -> Vec<StepIndex>,
-    is_wanted: fn(&Run) -> bool,
-) -> Vec<Descendant> {
+async fn read(run: &Run, client: &Client, children: fn(&Run) -> Vec<StepIndex>) -> Vec<Descendant> {
     let steps = children(run).into_iter();
     let mut unread =
         Vec::from_iter(steps.filter_map(|step| Some((run.address(step)?, run.child(step)?))));
@@ -70,7 +60,7 @@ async fn read(
         };
         let steps = children(&run).into_iter();
         unread.extend(steps.filter_map(|step| Some((via.clone(), run.child(step)?))));
-        if is_wanted(&run) {
+        if has_doubts(&run) {
             found.push(Descendant { via, run });
         }
     }
@@ -95,11 +85,4 @@ fn all_children(run: &Run) -> Vec<StepIndex> {
     let mut steps = Vec::from_iter(repeats::steps(run).filter(|step| run.child(*step).is_some()));
     steps.sort_by_key(|step| run.step(*step).map(|it| it.status) != Some(StepStatus::Completed));
     steps
-}
-
-fn open_children(run: &Run) -> Vec<StepIndex> {
-    let waiting = repeats::with_status(run, StepStatus::Waiting);
-    waiting
-        .chain(repeats::with_status(run, StepStatus::Running))
-        .collect()
 }

@@ -7,8 +7,8 @@ use crane_core::plan::{Delivery, Step};
 use crane_core::tool::ErrorKind;
 use crane_core::{Run, StepIndex, StepStatus};
 
-/// Most steps that a message names.
-const NAMED: usize = 10;
+/// The most steps or calls that a message names.
+pub(in crate::cli) const NAMED: usize = 10;
 
 /// What to check before a retry of this run.
 pub(super) fn warnings(run: &Run) -> Vec<String> {

@@ -113,8 +113,10 @@ def test_the_command_names_a_call_that_the_guard_lets_pass(node, in_child, has_r
     if has_raised:
         bank.failed(run, task=task, error=BROKEN)
     call = f"pay of run {task['run_id']}" + (", below step inner" if in_child else "")
-    assert call in node.crane("runs", "fork", run, "--preview").stdout
+    details = ["70000", *["KeyError"] * has_raised]
+    shown = node.crane("runs", "fork", run, "--preview").stdout
+    assert all(part in shown for part in [call, *details]) and ("still running" in shown) != has_raised, shown
     forked = node.crane("runs", "fork", run, "--detach")
-    assert call in forked.stderr
+    assert all(part in forked.stderr for part in [call, *details]), forked.stderr
     bank.end(output="paid again")
     node.until(forked.stdout.strip(), "completed")

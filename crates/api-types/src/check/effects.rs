@@ -140,11 +140,11 @@ pub struct PossibleEffect {
     pub via: Address,
 }
 
-/// A completed at-most-once call that a fork may make again.
+/// An at-most-once call that has completed or is still running, and that a fork may make again.
 #[doc(hidden)]
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, ToSchema)]
 #[non_exhaustive]
-pub struct CompletedCall {
+pub struct StandingCall {
     /// The run that has made the call: the source, a child run, or a run from which these have kept it.
     #[schema(value_type = String, format = "uuid")]
     pub run_id: RunId,

@@ -203,7 +203,8 @@ impl Run {
     }
 
     /// In a fork: the at-most-once calls of its source that it may make again, and that nobody has named.
-    pub(in crate::run) fn foreseen_repeats(&self) -> &[ForkedCall] {
+    #[doc(hidden)]
+    pub fn foreseen_repeats(&self) -> &[ForkedCall] {
         self.facts.memory.as_ref().map_or(&[][..], |it| &it.repeats)
     }
 

@@ -47,7 +47,7 @@ pub(super) fn routes() -> Routes {
         crane_api_types::CallDoubt,
         crane_api_types::OutcomeQuestion,
         crane_api_types::PossibleEffect,
-        crane_api_types::CompletedCall,
+        crane_api_types::StandingCall,
         crane_api_types::FollowMessage,
         crane_api_types::LateResult,
         crane_api_types::LateSettlement,

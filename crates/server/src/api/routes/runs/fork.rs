@@ -84,13 +84,10 @@ pub(super) async fn post_fork(
         .await
         .map_err(RouteError::from)?;
     if is_preview {
-        let preview = Box::pin(runtime.preview_with_completed_calls(&request));
-        let (preview, completed_calls) = preview.await.map_err(RouteError::from)?;
-        let shown = previews::ForkPreview {
-            possible_effects: Box::pin(api.node.router().forked_effects(id, &preview)).await?,
-            completed_calls,
-            released: ForkPreview::from(preview),
-        };
+        let preview = Box::pin(runtime.preview_with_standing_calls(&request));
+        let (preview, standing) = preview.await.map_err(RouteError::from)?;
+        let effects = Box::pin(api.node.router().forked_effects(id, &preview)).await?;
+        let shown = previews::ForkPreview::new(preview, effects, standing);
         return answer::json(StatusCode::OK, &shown);
     }
     askers.add_to(&mut request, &api, None).await?;
