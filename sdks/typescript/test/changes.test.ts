@@ -258,7 +258,7 @@ describe('the result of a step', { concurrency: true }, () => {
       }
     })
     assert.deepEqual(seen, [null])
-    assert.match((await watch(() => ({ ids: [2 ** 60] })))[1]!, /^changed_value: .* long number at output\.ids\[\]/)
+    assert.match((await watch(() => ({ ids: [2 ** 60] })))[1]!, /^changed_value: .* at output\.ids\[\], .* long number/)
   })
 
   it("may depend on its caller's asynchronous context", async () => {
@@ -279,8 +279,8 @@ describe('the result of a step', { concurrency: true }, () => {
     assert.deepEqual(result, [{ n: 1 }, { _cache: 0, cents: 1 }, { at: new Date(0).toJSON() }])
     assert.equal(warnings.length, 3)
     assert.match(warnings[0]!, /^changed_value: the output of step "refund" at \S+changes\.test\.js:\d+ does not fit/)
-    assert.match(warnings[1]!, /^changed_value: .*"item" comes back as plain JSON: output is an Item/)
-    assert.match(warnings[2]!, /^changed_value: .*"any" comes back changed at output\.at/)
+    assert.match(warnings[1]!, /^changed_value: .*"item" has an Item at output, which arrives as an Object/)
+    assert.match(warnings[2]!, /^changed_value: .*"any" has a Date at output\.at, which arrives as a string/)
     assert.deepEqual(await loose.run(), { paid: 1 })
   })
 })

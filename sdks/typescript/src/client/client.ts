@@ -19,6 +19,7 @@ import { type File, uploadBy } from '../workflow/files.js'
 import { Administration } from './administration.js'
 import { type ChatPassOptions, passRequest, sendPass } from './passes.js'
 import { isYaml, readYaml, type YamlPlan } from './plans.js'
+import { CHANGED_VALUE, type CheckedOptions, checkSent } from './sent-values.js'
 import { seedOf, start } from './starter.js'
 import { listThreads, Thread, type ThreadFilter, type ThreadScope } from './thread-handles.js'
 import { cancel, keyFor } from './transaction-requests.js'
@@ -384,7 +385,8 @@ export class Client extends Administration {
     checkForkPlan(edits.plan)
     const data = { ...edits, ...guard(refuseUnknownOutcomes), on_behalf_of: onBehalfOf }
     key = keyFor('forks a run', [runId(run), data], key)
-    return this.#json('POST', runPath(run, 'fork') + query({ wait: duration(wait) }), { data, key })
+    const changedValue = checkSent(edits.input, 'input', 'a fork')
+    return this.#json('POST', runPath(run, 'fork') + query({ wait: duration(wait) }), { data, key, changedValue })
   }
 
   /** Returns the steps that `fork` would keep and call. Nothing runs. */
@@ -408,10 +410,10 @@ export class Client extends Administration {
   signal(run: RunRef, name: string, data: unknown = {}, options: { key?: string } = {}): Promise<RunSummary> {
     // Parsers of URLs drop these names from a path.
     const target = /^\.{0,2}$/.test(name) ? `${runPath(run, 'signals')}?name=${name}` : runPath(run, 'signals', name)
-    return this.#json('POST', target, {
-      data,
-      key: keyFor('sends a signal', [target, data], options.key) ?? randomUUID(),
-    })
+    const key = keyFor('sends a signal', [target, data], options.key) ?? randomUUID()
+    const wait = (run as Partial<OpenWait>).text === name ? (run as OpenWait) : undefined
+    const changedValue = (options as CheckedOptions)[CHANGED_VALUE] ?? checkSent(data, 'data', `signal "${name}"`, wait)
+    return this.#json('POST', target, { data, key, changedValue })
   }
 
   /** Approves the step with this address. `input` replaces the arguments of an agent's call. */
@@ -629,14 +631,20 @@ export class Client extends Administration {
     since ??= waitOf(run, step).since
     // Without `since`, the repeat of a request that has arrived could answer the step's next question.
     const repeat = typeof since === 'string'
-    return this.#json('POST', runPath(run, 'steps', step, verb) + query({ since }), { data, repeat })
+    const changedValue = checkSent(data, 'data', `the answer to ${step}`, waitOf(run, step))
+    return this.#json('POST', runPath(run, 'steps', step, verb) + query({ since }), { data, repeat, changedValue })
   }
 
-  #start<D extends Pick<Submission, 'labels'>>(target: string, data: D, key: string | undefined): Promise<Run> {
+  #start<D extends Pick<Submission, 'labels' | 'input' | 'workflow'>>(
+    target: string,
+    data: D,
+    key: string | undefined,
+  ): Promise<Run> {
     key = keyFor('starts a run', [target, data], key)
     const seed = seedOf({ ...data, target, at: undefined }, key)
+    const changedValue = checkSent(data.input, 'input', data.workflow ? `workflow "${data.workflow}"` : 'a plan')
     const send = (labels?: Submission['labels']) =>
-      this.#json<Run>('POST', target, { data: { ...data, labels }, key, seed })
+      this.#json<Run>('POST', target, { data: { ...data, labels }, key, seed, changedValue })
     return start(this.#transport, send, data.labels, key)
   }
 

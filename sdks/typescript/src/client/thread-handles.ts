@@ -2,6 +2,7 @@
 
 import { inspect } from 'node:util'
 import type { z } from 'zod'
+import { warnIfChanged } from '../engine/changed-values.js'
 import { exactJson, exactValue } from '../engine/lenient-outputs.js'
 import { checkOptions } from '../engine/options.js'
 import { rebuild } from '../engine/recorded-outputs.js'
@@ -118,6 +119,8 @@ export class Thread {
    */
   async setState(state: unknown): Promise<Run> {
     const exact = exactJson(state ?? null)
+    if (exact === undefined)
+      void warnIfChanged(state, { name: 'state', what: `thread "${this.name}"`, receiver: 'unknown' })
     const input = { state: exact === undefined ? state : decode(exact) }
     const wait = isInTask() ? undefined : STATE_WAIT
     const key = keyFor('sets the state of a thread', this.#named(input))

@@ -2,6 +2,7 @@
 // warning in place of an error, since its function has had its effect.
 
 import type { z } from 'zod'
+import type { Receiver } from '../serialization/borders.js'
 import { decode } from '../serialization/decode.js'
 import { encode } from '../serialization/encode.js'
 import { withFiles } from '../serialization/file-values.js'
@@ -9,9 +10,9 @@ import { loadClasses, mayHaveValues, MissingClass } from '../serialization/langc
 import { encodeOutput, InvalidOutput } from '../serialization/outputs.js'
 import { dotted, isLong, isRecord, pack, type Path, unpack, Unpackable } from '../serialization/packing.js'
 import { transformedParts, withStored } from '../serialization/parsed.js'
+import { rebuiltBy, warnIfChanged, warnOfChange } from './changed-values.js'
 import { builtTwice, PLAIN, reader, rebuild, rebuildNow } from './recorded-outputs.js'
 import { currentScope } from './scope.js'
-import { warn } from './warnings.js'
 
 const PACKED = '{"$packed":'
 const NULL_ITEM = /[[,]null[,\]]/
@@ -48,14 +49,17 @@ export function keepOutput(value: unknown, source: Source): string | Promise<str
   let json: string
   try {
     json = encode(value, 'output', PLAIN) ?? 'null'
-  } catch (problem) {
-    return source.schema ? compared(value, encodeOutput(value), source) : keepUnplain(value, problem as Error, source)
+  } catch {
+    return source.schema ? compared(value, encodeOutput(value), source) : keepUnplain(value, source)
   }
-  if (source.schema) return source.isLast ? readOrWarn(decode(json), source).then(() => json) : json
+  if (source.schema) {
+    const checked = check(value, source, rebuiltBy(source.schema))
+    const fitted = source.isLast ? readOrWarn(decode(json), source) : undefined
+    return checked ? Promise.all([checked, fitted]).then(() => json) : (fitted?.then(() => json) ?? json)
+  }
   const long = /\d{16}/.test(json) && find(value, 'output', isLong)
   const whole = (long || json.startsWith(PACKED)) && source.mayPack && packed(value)
-  if (long && !whole)
-    changed(source, `has a long number at ${dotted(long, true)}, which changes its type; use a string`)
+  void check(value, source, whole ? 'packed' : 'plain')
   return whole || json
 }
 
@@ -125,7 +129,7 @@ function readOrWarn(recorded: unknown, source: Source): Promise<unknown> {
   })
 }
 
-function keepUnplain(value: unknown, problem: Error, source: Source): string | Promise<string> {
+function keepUnplain(value: unknown, source: Source): string | Promise<string> {
   let json: string
   try {
     json = encode(value, 'output', WITH_JSON_FORM) ?? 'null'
@@ -134,8 +138,8 @@ function keepUnplain(value: unknown, problem: Error, source: Source): string | P
   }
   const whole = source.mayPack && packed(value)
   const loading = !whole && source.mayPack && mayHaveValues(json) && loadClasses()
-  if (loading) return loading.then(() => keepUnplain(value, problem, source))
-  if (!whole) changed(source, `comes back as plain JSON: ${general(problem.message)}`)
+  if (loading) return loading.then(() => keepUnplain(value, source))
+  void check(value, source, whole ? 'packed' : 'plain')
   return whole || json
 }
 
@@ -180,18 +184,15 @@ function isPacked(json: unknown): json is { $packed: unknown } {
   return typeof json === 'object' && json !== null && '$packed' in json && Object.keys(json).length === 1
 }
 
-/** Warns if a schema gets less from the JSON than from the value itself, as `z.any()` does of a date. */
+/** Returns the JSON of a result that is not plain, with the places that its schema would convert a second time. */
 async function compared(value: unknown, json: string, source: Source): Promise<string> {
   const schema = source.schema!
   try {
     const back = await rebuild(schema, decode(json), '')
-    if (!difference(value, back, ['output'])) return json
-    const twice = await builtTwice(schema, value, back)
+    const twice = difference(value, back, ['output']) ? await builtTwice(schema, value, back) : []
     if (twice.length && source.mayPack) return `{"$built":${JSON.stringify(twice)},"output":${json}}`
     if (twice[0]) changed(source, transformedAgain(twice[0]))
-    const direct = await schema.safeParseAsync(value)
-    const place = difference(direct.success ? direct.data : value, back, ['output'])
-    if (place) changed(source, `comes back changed at ${dotted(place, true)}; give a schema that describes it exactly`)
+    await check(value, source, rebuiltBy(schema))
   } catch {
     if (source.isLast) await readOrWarn(decode(json), source)
   }
@@ -227,7 +228,12 @@ function transformedAgain(place: Path): string {
   return `is transformed a second time at ${dotted(['output', ...place], true)}; let its schema only rebuild the value`
 }
 
+function check(value: unknown, { what }: Source, receiver: Receiver): Promise<void> | void {
+  // That is what `Promise.all` returns for functions without a result.
+  if (Array.isArray(value) && value.every((item) => item === undefined)) return
+  return warnIfChanged(value, { name: 'output', what, receiver })
+}
+
 function changed({ what }: Source, text: string): void {
-  const scope = currentScope()
-  if (scope) warn(scope, 'changed_value', `the output of ${what} ${text}`)
+  warnOfChange(`the output of ${what} ${text}`)
 }

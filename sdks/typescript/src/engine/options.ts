@@ -2,6 +2,7 @@
 
 import { inspect } from 'node:util'
 import type { z } from 'zod'
+import type { Receiver } from '../serialization/borders.js'
 import { encode, type Rules } from '../serialization/encode.js'
 import { type Approvers, type Duration, duration } from '../serialization/values.js'
 import type { Callable } from '../support/callables.js'
@@ -150,6 +151,8 @@ export interface Target {
   /** Whether its declaration has an approval. */
   needsApproval?: boolean
   hasThread?: boolean
+  /** What reads its input. Default: a function that this process does not know. */
+  receiver?: Receiver
   /** The JSON Schema of its input. */
   schema?: { properties?: Record<string, unknown>; required?: string[] }
   /** The canonical default of each field that has one. */

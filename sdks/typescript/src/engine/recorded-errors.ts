@@ -8,6 +8,7 @@ import { isSignal, ownFields, restoreSignal } from '../serialization/langchain.j
 import { InvalidOutput } from '../serialization/outputs.js'
 import { pack, unpack, Unpackable } from '../serialization/packing.js'
 import { hidden } from '../support/redaction.js'
+import { isKept, watchLost } from './lost-fields.js'
 import type { RecordedError } from './wire.js'
 
 // The node drops data above 4 KiB.
@@ -16,6 +17,7 @@ const DATA_BYTES = 3_900
 const ATTRIBUTES_END = 3_000
 const MEMBER_BYTES = 200
 const CAUSE_BYTES = 1_000
+const LOST_BYTES = 300
 const MOST_MEMBERS = 100
 
 const STANDARD: ErrorClass[] = [
@@ -40,6 +42,8 @@ interface Data {
   /** Its `cause`, if that is an error. */
   cause?: Member
   attributes?: Record<string, unknown>
+  /** The fields that `attributes` lacks, or has in another form. */
+  lost?: string[]
   /** The packed fields of one of LangGraph's signals, or `null` if they did not fit. */
   signal?: unknown
   traceback?: string
@@ -104,7 +108,27 @@ function dataOf(error: Error, known: ErrorClass[], room: number): Data {
   const left = Math.min(room - bytes - 60, CAUSE_BYTES)
   const cause = error.cause instanceof Error && left > MEMBER_BYTES / 2 && memberOf(error.cause, known, left)
   if (cause && bytes + size(cause) <= room) data.cause = cause
-  return data
+  return { ...data, lost: lostFields(error, data, Math.max(room - size(data), room / 10)) }
+}
+
+/** As many as fit. The record's own members stand in for some fields, and `RunFailed` keeps a brief run on purpose. */
+function lostFields(error: Error, data: Data, room: number): string[] | undefined {
+  const own = [
+    'name',
+    'message',
+    'stack',
+    data.cause && 'cause',
+    data.members && 'errors',
+    error instanceof RunFailed && 'run',
+  ]
+  const lost: string[] = []
+  room = Math.min(room, LOST_BYTES)
+  for (const [name, value] of Object.entries(error)) {
+    if (own.includes(name) || isKept(value, Object.hasOwn(data.attributes!, name))) continue
+    if ((room -= size(name) + 1) < 0) break
+    lost.push(name.toWellFormed())
+  }
+  return lost.length ? lost : undefined
 }
 
 function signalOf(error: Error, room: number): unknown {
@@ -181,6 +205,7 @@ export function rebuildError(step: string, { kind, message, type, data }: Record
       Object.defineProperty(error, key, { value, writable: true, configurable: true, enumerable: true })
     }
   }
+  if (isAsThrown && Array.isArray(kept.lost)) watchLost(error, classes[0]!, kept.lost, step)
   recorded.set(error, { kind, classes, step, message, data: isAsThrown ? data : undefined })
   if (isAsThrown && Array.isArray(kept.members)) rebuildMembers(error, step, kept, known)
   // The SDK for Python has another form.

@@ -17,7 +17,7 @@ import type { Start } from './wire.js'
 const KEYLESS_CALLS = ['cancel_run', 'stop_thread', 'set_thread_state']
 
 /** The way of a tool to its node, and its whole task. */
-type InTool = Way & Caller & { calling: Task; context: ToolContext }
+type InTool = Way & Caller & { calling: Task; context: ToolContext; onChangedValue(message: string): void }
 
 /** The function of a workflow, or one attempt of a step. Occurrences count within it. */
 export class Scope {

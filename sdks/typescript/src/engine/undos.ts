@@ -5,6 +5,7 @@ import { withFiles } from '../serialization/file-values.js'
 import { dotted } from '../serialization/packing.js'
 import type { Callable } from '../support/callables.js'
 import { fieldsIn, parameterNames } from '../support/parameters.js'
+import { warnIfChanged } from './changed-values.js'
 import { isLiteral } from './identity.js'
 import { difference } from './lenient-outputs.js'
 import { encodeInput, stepTargetOf, type Target, targetOf, type Undo } from './options.js'
@@ -15,20 +16,28 @@ type Fields = Record<string, unknown>
 /** What the node can add to the input of an undo. */
 const ADDED = ['output', 'key']
 
+/** The undo of one call. */
+export interface CallUndo {
+  /** The undo as the API takes it. */
+  sent: object
+  /** Warns if the undo would get the call's result changed. Missing if it does not read that. */
+  checkOutput: ((output: unknown) => void) | undefined
+}
+
 /** The option `undo` or `cleanUp`, whichever a call has. */
 export function undoIn<U>({ undo, cleanUp }: { undo?: U; cleanUp?: U }, place: string): U | undefined {
   if (undo === undefined || cleanUp === undefined) return undo === undefined ? cleanUp : undo
   throw new TypeError(`${place} has both undo and cleanUp; keep cleanUp, which also runs when the run fails`)
 }
 
-/** The undo of a call as the API takes it. `recorded` are the arguments without those that the record leaves out. */
+/** The undo of a call, if it has one. `recorded` are the arguments without those that the record leaves out. */
 export function undoOf(
   options: { undo?: Undo<never>; cleanUp?: Undo<never> },
   input: unknown,
   args: unknown[],
   place: string,
   recorded = args,
-): object | undefined {
+): CallUndo | undefined {
   const undo = undoIn(options, place)
   if (undo === undefined) return undefined
   const option = options.cleanUp === undefined ? 'undo' : 'cleanUp'
@@ -53,7 +62,18 @@ export function undoOf(
     )
   }
   if (step?.untyped) checkPlain(fields, place)
-  return { tool: target?.name ?? tool, input: fields, with: extra.length ? extra : undefined, retry: step?.retry }
+  const name = target?.name ?? (tool as string)
+  const receiver = step?.untyped ? 'plain' : (target?.receiver ?? 'unknown')
+  const check = (value: Fields) =>
+    void warnIfChanged(value, { name: 'input', what: `the ${option} "${name}" of ${place}`, receiver })
+  // The node adds the key, without which the undo's schema may refuse the other fields.
+  const whole = extra.includes('key') ? { ...fields, key: '' } : fields
+  const readsOutput = extra.includes('output') && (!step?.untyped || /\boutput\b/.test(String(step.untyped)))
+  check(whole)
+  return {
+    sent: { tool: name, input: fields, with: extra.length ? extra : undefined, retry: step?.retry },
+    checkOutput: readsOutput ? (output) => check({ ...whole, output }) : undefined,
+  }
 }
 
 /**
@@ -76,8 +96,9 @@ function takesNull({ type, anyOf, oneOf = anyOf }: Fields): boolean {
 
 /** A step without a schema gets all fields of the call's one object, or else its arguments as `args`. */
 function untypedInput(undo: Callable, input: Fields, recorded: unknown[], place: string): Fields {
-  const [args, expected] = [[...recorded], fieldsIn(undo)]
-  const given = args.filter((value) => value !== undefined)
+  // An ignored argument is missing on purpose.
+  const args = Array.from(recorded, (value, at) => (at in recorded ? value : null))
+  const [given, expected] = [recorded.filter((value) => value !== undefined), fieldsIn(undo)]
   if (given.length < 2 && given.every(isLiteral)) return expected?.includes('args') ? { args, ...input } : input
   const stray = parameterNames(undo)[0] ?? expected?.find((name) => name !== 'args' && !ADDED.includes(name))
   if (!stray) return { args }

@@ -11,6 +11,8 @@ import { askCrane, isForeign } from './outages.js'
 const REQUEST_MS = 130_000
 // A stream has a comment every 15 s.
 const STREAM_MS = 40_000
+// Proxies refuse long headers.
+const HEADER_CHARACTERS = 600
 
 /** The optional parts of a request. */
 export interface Call {
@@ -20,6 +22,8 @@ export interface Call {
   key?: string
   /** What the references of a run that it starts are made from. */
   seed?: string
+  /** The warning for the run that gets the value in `data`, if that arrives changed. */
+  changedValue?: string
   /** Whether a repeat is always safe. Otherwise it is if the request only reads, has a key, or has had no effect. */
   repeat?: boolean
   signal?: AbortSignal
@@ -52,6 +56,7 @@ export class Transport {
     const starter = method !== 'GET' && caller()?.runId
     if (starter) headers['crane-started-by'] = starter
     if (call.seed) headers['crane-reference-seed'] = call.seed
+    if (call.changedValue) headers['crane-changed-value'] = headerText(call.changedValue)
     const request = { method, path, body: yaml ?? encode(data, 'request'), headers, signal, timeoutMs }
     let giveUp: number | undefined
     const task = this.#caller()
@@ -152,4 +157,8 @@ async function* frames(pieces: AsyncIterable<string>): AsyncGenerator<Frame> {
       yield frame
     }
   }
+}
+
+function headerText(text: string): string {
+  return encodeURIComponent(text.slice(0, HEADER_CHARACTERS).toWellFormed())
 }

@@ -133,6 +133,7 @@ function hasToJson(value: unknown): value is { toJSON(key: string): unknown } {
 function advice(value: object): string {
   if (value instanceof Error) return 'throw it, or use its message'
   if (value instanceof Promise) return 'await it'
+  if (types.isAnyArrayBuffer(value) || types.isDataView(value) || value instanceof Blob) return 'use a File for bytes'
   if (Symbol.asyncIterator in value || Symbol.iterator in value) return 'collect its items in an array'
   return `${CONVERT}, or give its class a method toJSON`
 }

@@ -2,6 +2,7 @@
 
 import type { Client, FollowOptions, StreamOptions } from '../client/client.js'
 import { brief, recording, recordRequest, type RequestAttempt } from '../client/recorded-requests.js'
+import { CHANGED_VALUE, type CheckedOptions, checkSent } from '../client/sent-values.js'
 import { currentScope } from '../engine/scope.js'
 import { ApiError } from '../errors.js'
 import type { Event, FollowLink, Run, RunSummary, TextEvent } from '../serialization/values.js'
@@ -60,8 +61,11 @@ export class Handle<O> {
   /** Sends the signal that `ctx.signal(name)` waits for. Signals with the same `key` count once. */
   signal(name: string, data?: unknown, options?: { key?: string }): Promise<RunSummary> {
     const key = options?.key
-    const send = (inStep?: RequestAttempt) =>
-      this.#client.signal(this, name, inStep ? inStep.input.data : data, { key: key ?? inStep?.key })
+    const changedValue = checkSent(data, 'data', `signal "${name}"`)
+    const send = (inStep?: RequestAttempt) => {
+      const checked: CheckedOptions = { key: key ?? inStep?.key, [CHANGED_VALUE]: changedValue }
+      return this.#client.signal(this, name, inStep ? inStep.input.data : data, checked)
+    }
     return this.#request('signal', { name, data, key }, send)
   }
 

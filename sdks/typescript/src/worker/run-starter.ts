@@ -1,6 +1,6 @@
 // Starts the runs of a worker's workflows, and makes their handles.
 
-import type { RunRef } from '../client/client.js'
+import type { RunRef, Submission } from '../client/client.js'
 import { sendPass } from '../client/passes.js'
 import { recording, recordRequest, type RequestAttempt } from '../client/recorded-requests.js'
 import { privateKey } from '../client/starter.js'
@@ -10,6 +10,7 @@ import { ApiError, Permanent } from '../errors.js'
 import { endpoints, path } from '../http/endpoint.js'
 import { Transport } from '../http/transport.js'
 import { isReplayWorker } from '../protocol/replay-worker.js'
+import type { Change } from '../serialization/borders.js'
 import type { ChatPass } from '../serialization/values.js'
 import { isInTask, outside } from '../support/context.js'
 import { detached } from '../support/detached.js'
@@ -19,7 +20,7 @@ import { refuseEarlyRun } from './child.js'
 import type { WorkerCore } from './core.js'
 import { Handle } from './run-handles.js'
 import { readResult } from './run-result.js'
-import { explainKey, isDeclared, keyOf, note, openRunAdvice, runWithSameFiles, submission } from './runs.js'
+import { checkInput, explainKey, isDeclared, keyOf, note, openRunAdvice, runWithSameFiles, submission } from './runs.js'
 import type { ServerAccess } from './server-access.js'
 import { isWorkProcess } from './settings.js'
 import type { Brief } from './summaries.js'
@@ -44,6 +45,7 @@ export class RunStarter implements Starter {
       return this.#onlyWork(() => this.core.serveUntilSignal(detached))
     }
     const given = keyOf(definition, input, options)
+    const change = checkInput(definition, input)
     const isNoted = isScript && !this.core.own && given === undefined
     const server = await this.core.connect()
     const { embedded } = server
@@ -55,10 +57,12 @@ export class RunStarter implements Starter {
       // Any script may serve a turn, or one that was stopped would hold up the whole thread.
       const more = { workerGroup: isTurn ? undefined : embedded?.group, wait: mayJoin ? undefined : FIRST_WAIT_MS }
       const submit = (key: string) =>
-        server.summaries.submit({ ...submission(definition, input, options), ...more, key }).catch((error: unknown) => {
-          const earlier = mayJoin ? runWithSameFiles(error, input) : undefined
-          return earlier ? server.summaries.get(earlier) : explainKey(error, options)
-        })
+        this.#submit(server, { ...submission(definition, input, options), ...more, key }, change).catch(
+          (error: unknown) => {
+            const earlier = mayJoin ? runWithSameFiles(error, input) : undefined
+            return earlier ? server.summaries.get(earlier) : explainKey(error, options)
+          },
+        )
       // A repeated text is a new message once its turn has ended. A person can give up a run with an unknown outcome.
       const isOver = async (run: Brief) =>
         isTurn
@@ -85,14 +89,16 @@ export class RunStarter implements Starter {
 
   start(definition: Definition, input: unknown, options: RunOptions): Promise<Handle<unknown>> {
     const scope = recording()
-    if (!scope) return this.#start(definition, input, options)
+    // A recorded start sends the input's JSON, which no longer shows what has changed.
+    const change = checkInput(this.#latest(definition), input)
+    if (!scope) return this.#start(definition, input, options, change)
     const start = async ({ key, input: recorded }: RequestAttempt) =>
-      (await this.#start(definition, recorded.input, { ...options, key: options.key ?? key })).runId
+      (await this.#start(definition, recorded.input, { ...options, key: options.key ?? key }, change)).runId
     const read = async (runId: unknown) => this.#handle(await this.core.connect(), definition, runId as string)
     return recordRequest(scope, 'start_run', { workflow: definition.name, input, key: options.key }, start, { read })
   }
 
-  async #start(definition: Definition, input: unknown, options: RunOptions): Promise<Handle<unknown>> {
+  async #start(definition: Definition, input: unknown, options: RunOptions, change: Change): Promise<Handle<unknown>> {
     if (isReplayWorker()) return this.#serveReplays(definition)
     refuseInBuild(`a run of "${definition.name}"`)
     if (!isInTask() && !this.core.test) refuseEarlyRun(definition.name)
@@ -100,9 +106,17 @@ export class RunStarter implements Starter {
     const key = keyOf(definition, input, options)
     const server = await this.core.connect()
     const submit = () =>
-      server.summaries.submit({ ...submission(definition, input, options), key: key ?? privateKey() })
+      this.#submit(server, { ...submission(definition, input, options), key: key ?? privateKey() }, change)
     const run = await this.#onceDeclared(server, definition, submit).catch((error) => explainKey(error, options))
     return this.#handle(server, definition, run.run_id, run)
+  }
+
+  /** The warning about the input is also logged, since a node of an earlier release does not take it. */
+  async #submit({ summaries }: ServerAccess, request: Submission, change: Change): Promise<Brief> {
+    const message = typeof change === 'object' ? await change : change
+    const run = await summaries.submit(request, message)
+    if (message) this.core.results.shown.log(run.run_id, { kind: 'changed_value', message })
+    return run
   }
 
   async chatPass(definition: Definition, request: object): Promise<ChatPass> {

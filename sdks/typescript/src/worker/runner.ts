@@ -4,6 +4,7 @@ import { inspect } from 'node:util'
 import { acceptsCause } from '../compat.js'
 import { details } from '../engine/recorded-errors.js'
 import type { ErrorClass } from '../errors.js'
+import { path } from '../http/endpoint.js'
 import type { Nodes } from '../http/nodes.js'
 import { describe } from '../protocol/causes.js'
 import type { Lease } from '../protocol/lease.js'
@@ -20,6 +21,7 @@ import { LONGEST_TIMER_MS } from '../support/wakeup.js'
 import { Returned } from './validated.js'
 
 const PROGRESS_BYTES = 64 * 1024
+const WARNING_MS = 3_000
 
 interface Job {
   task: Task
@@ -34,6 +36,8 @@ interface Job {
   text?: Text
   /** The last lines of its logger. */
   logged?: string[]
+  /** The request with the warning about its result. */
+  warned?: Promise<unknown>
 }
 
 /** Stops the time of a call during a request, so that an outage does not time out a call that has not begun. */
@@ -44,7 +48,15 @@ export interface Tools {
   slots: number
   /** Missing for look-ups, which may begin late. */
   lease?: Lease
-  call(task: Task, context: ToolContext, nodes: Nodes, isOver: () => boolean, untimed: Untimed): Promise<unknown>
+  /** `warnRun` gives the task's run the warning `changed_value`. */
+  call(
+    task: Task,
+    context: ToolContext,
+    nodes: Nodes,
+    isOver: () => boolean,
+    untimed: Untimed,
+    warnRun: (message: string) => void,
+  ): Promise<unknown>
   isIdempotent(tool: string): boolean
   errors: ErrorClass[]
   logger: Logger
@@ -97,8 +109,9 @@ export class Runner {
 
   async #run(job: Job): Promise<void> {
     const outcome = await this.#execute(job)
-    // Streamed text has to reach the node before the result that ends its attempt.
+    // Streamed text and a warning have to reach the node before the result that ends their attempt.
     if (job.text?.sent && !job.isCancelled) await job.text.sent
+    if (job.warned) await job.warned
     this.#jobs.delete(job.task.task)
     // A timer or a socket that the tool has left behind keeps its task.
     job.task.input = undefined
@@ -118,7 +131,8 @@ export class Runner {
       this.#checkLease(job)
       const context = this.#context(job)
       const untimed: Untimed = (request) => this.#untimed(job, context, request)
-      const value = await this.tools.call(job.task, context, this.tools.texts.nodes, isOver, untimed)
+      const warnRun = (message: string) => this.#warnRun(job, message)
+      const value = await this.tools.call(job.task, context, this.tools.texts.nodes, isOver, untimed, warnRun)
       this.#checkTime(job)
       const outcome = { output: encodeOutput(value), ifLate: this.#ifLate(job.task, 'succeeded'), once }
       // A cancelled tool may return half of its work, which must not count.
@@ -217,6 +231,13 @@ export class Runner {
     if (!job.hasReadReference && accepts?.includes('referenced')) this.tools.send({ type: 'referenced', task })
     job.hasReadReference = true
     return call?.reference
+  }
+
+  /** It is tried once, so that it never holds up a result for long. A node of an earlier release refuses it. */
+  #warnRun(job: Job, message: string): void {
+    const [target, body] = [path('work', job.task.task, 'changed-value'), encode({ message }, 'warning')]
+    const request = { method: 'POST', path: target, body, timeoutMs: WARNING_MS }
+    job.warned ??= this.tools.texts.nodes.request(request, () => true).catch(() => {})
   }
 
   #progress(task: string, data: unknown): void {

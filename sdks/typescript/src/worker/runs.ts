@@ -5,12 +5,14 @@ import type { Submission } from '../client/client.js'
 import { keyFor } from '../client/transaction-requests.js'
 import { isReusedKey } from '../compat.js'
 import type { Embedded } from '../discovery/embedded.js'
+import { changeOf } from '../engine/changed-values.js'
 import { canonical, hash } from '../engine/identity.js'
 import { budgetOf } from '../engine/options.js'
 import { currentTry } from '../engine/tries.js'
 import { ApiError } from '../errors.js'
 import { type Connection, endpoints, path } from '../http/endpoint.js'
 import { Transport } from '../http/transport.js'
+import type { Change } from '../serialization/borders.js'
 import { byContent } from '../serialization/file-values.js'
 import { delayOf, type Run, type RunSummary } from '../serialization/values.js'
 import type { Definition, RunOptions } from '../workflow/definition.js'
@@ -23,6 +25,12 @@ export function submission({ name }: Definition, input: unknown, options: RunOpt
   const { labels, onBehalfOf, priority, budget, timeout } = options
   const settings = { labels, onBehalfOf, priority, budget: budgetOf(budget), timeout, ...delayOf(options) }
   return { workflow: name, input: input as object, ...settings }
+}
+
+/** Says how the input of a new run changes on its way, unless the workflow is quiet about that. */
+export function checkInput({ name, receiver, quiet }: Definition, input: unknown): Change {
+  if (quiet.includes('changed_value')) return undefined
+  return changeOf(input, { name: 'input', what: `workflow "${name}"`, receiver })
 }
 
 /** The idempotency key by which the script's next process finds the run of this call. */

@@ -33,12 +33,12 @@ export class Summaries {
     readonly client: Client,
   ) {}
 
-  /** Like `Client.submit`, for a workflow. */
-  submit({ key, wait, timeout, workerGroup, onBehalfOf, ...more }: Submission): Promise<Brief> {
+  /** Like `Client.submit`, for a workflow. The run gets `changedValue` as a warning. */
+  submit({ key, wait, timeout, workerGroup, onBehalfOf, ...more }: Submission, changedValue?: string): Promise<Brief> {
     const data = { ...more, timeout: duration(timeout), worker_group: workerGroup, on_behalf_of: onBehalfOf }
     const seed = seedOf({ workflow: more.workflow, input: more.input }, key)
     const send = async (labels: Submission['labels']) => {
-      const call = { data: { ...data, labels }, key, seed }
+      const call = { data: { ...data, labels }, key, seed, changedValue }
       const post = (view?: string) => this.#json('POST', `/runs${query({ wait: duration(wait), view })}`, call)
       return (await this.#ifOffered(() => post('summary'))) ?? post()
     }

@@ -22,8 +22,12 @@ export function lookUpNames({ tools, steps, workflows }: WorkerCore): string[] {
 
 /** Returns the function that runs a worker's tasks. Each begins in `inContext`, whatever has run before it. */
 export function toolCaller(core: WorkerCore, inContext: AsyncContext): Tools['call'] {
-  return (task, context, nodes, isOver, untimed) => {
-    const way = { runId: task.run_id, nodes, task: task.task, calling: task, context, isOver }
+  return (task, context, nodes, isOver, untimed, warnRun) => {
+    const onChangedValue = (message: string) => {
+      core.results.shown.log(task.run_id, { kind: 'changed_value', message })
+      warnRun(message)
+    }
+    const way = { runId: task.run_id, nodes, task: task.task, calling: task, context, isOver, onChangedValue }
     if (isLookUp(task)) return inContext(() => inTool(way, () => lookUp(core, task, context)))
     const [{ runId, step, attempt }, wrapper] = [context, core.options.aroundStep]
     const tool = core.definitions.tool(task.tool)!

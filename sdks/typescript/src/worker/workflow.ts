@@ -75,6 +75,7 @@ export function callable(
     name,
     output,
     hasThread: !!thread,
+    receiver: definition.receiver,
     schema: declaration.input_schema as Target['schema'],
   })
   Object.defineProperty(call, 'name', { value: name })

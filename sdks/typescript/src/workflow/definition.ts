@@ -3,6 +3,7 @@
 import { z } from 'zod'
 import type { Attempt } from '../engine/attempt.js'
 import type { Code } from '../engine/call.js'
+import { rebuiltBy } from '../engine/changed-values.js'
 import { keepOutput } from '../engine/lenient-outputs.js'
 import { type Budget, budgetOf, type Callee, type CallOptions, checkOptions, namesOf } from '../engine/options.js'
 import { rebuild } from '../engine/recorded-outputs.js'
@@ -10,6 +11,7 @@ import { bursts, preparation } from '../engine/scope.js'
 import { KINDS, ReplayWarning, type WarningKind } from '../engine/warnings.js'
 import { CraneError, Permanent } from '../errors.js'
 import { installAtImport, warnOfSkipped } from '../patches/install.js'
+import type { Receiver } from '../serialization/borders.js'
 import { loadClasses, preloadClasses } from '../serialization/langchain.js'
 import { type Delay, type Duration, duration, milliseconds, type Priority } from '../serialization/values.js'
 import { detached } from '../support/detached.js'
@@ -137,6 +139,10 @@ export interface Runnable<I, O> {
 export interface Definition {
   name: string
   hasInput: boolean
+  /** What reads its input. */
+  receiver: Receiver
+  /** The kinds of warnings that its runs do not get. */
+  quiet: readonly WarningKind[]
   /** The name of its threads, if it has any. */
   thread: string | undefined
   output: z.ZodType | undefined
@@ -196,6 +202,8 @@ export function defineWorkflow(name: string, settings: Settings): Definition {
   return {
     name,
     hasInput: !!settings.input,
+    receiver: rebuiltBy(input),
+    quiet,
     thread: thread && (thread.name ?? name),
     output,
     declaration: {

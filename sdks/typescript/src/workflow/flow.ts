@@ -267,7 +267,7 @@ export class Flow<M = unknown> {
     const [schema, options] =
       second instanceof z.core.$ZodType ? [second as z.ZodType, third] : [undefined, second ?? third]
     const build = () => question(kind, text, schema, options ?? {})
-    return kind === 'signal' && schema ? untilFit(this.#scope, build) : this.#make(build)
+    return kind === 'signal' && schema ? untilFit(this.#scope, schema, build) : this.#make(build)
   }
 }
 

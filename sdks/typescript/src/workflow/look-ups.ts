@@ -7,6 +7,7 @@ import { inspect, isDeepStrictEqual } from 'node:util'
 import type { z } from 'zod'
 import { lookUpTool } from '../compat.js'
 import { workers } from '../discovery/workers.js'
+import { warnIfChanged } from '../engine/changed-values.js'
 import { argumentsOf, type Ignored } from '../engine/identity.js'
 import { difference, keepOutput } from '../engine/lenient-outputs.js'
 import { details } from '../engine/recorded-errors.js'
@@ -107,7 +108,10 @@ export function lookUpOfStep(name: string): LookUp | undefined {
 /** Refuses a call whose look-up would get other arguments than its step, and so look for the wrong thing. */
 export function checkArguments(args: unknown[], json: string, ignore: Ignored[] | undefined, place: string): void {
   const path = difference(args, argumentsOf(withFiles(decode(json)), ignore), ['args'])
-  if (!path) return
+  // Ignored and trailing arguments come back as `undefined`.
+  const last = args.findLastIndex((value) => value !== undefined)
+  const sent = args.filter((_, at) => at <= last)
+  if (!path) return void warnIfChanged(sent, { name: 'args', what: `the look-up of ${place}`, receiver: 'plain' })
   const problem = `its look-up gets the arguments as JSON, which changes ${dotted(path)}`
   throw misused(new TypeError(`cannot call ${place}: ${problem}; pass plain data, such as a string for a date`))
 }

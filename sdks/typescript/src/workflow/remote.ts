@@ -2,6 +2,7 @@
 
 import { checkApprovers, isApprove, judged } from '../engine/approvals.js'
 import type { Request } from '../engine/call.js'
+import { warnIfChanged } from '../engine/changed-values.js'
 import { checkInterruptible, newOption, notInterruptible } from '../engine/drops.js'
 import { identityOf } from '../engine/identity.js'
 import { lenientReader } from '../engine/lenient-outputs.js'
@@ -13,6 +14,9 @@ import { checkFields } from '../engine/unseen-defaults.js'
 import { misused } from '../engine/warnings.js'
 import { Permanent } from '../errors.js'
 
+/** A model gets its input as text, so nothing in that could come back. */
+const MODELS = ['llm', 'agent']
+
 /** The request for a call of a tool, a workflow or a plan. */
 export function remote(target: Target, input: unknown = {}, options: CallOptions<never> = {}): Request {
   const { kind, name } = target
@@ -22,8 +26,11 @@ export function remote(target: Target, input: unknown = {}, options: CallOptions
   options = withOptions({}, options)
   checkApprovers(options, place)
   const json = encodeInput(input, place)
+  if (kind !== 'tool' || !MODELS.includes(name)) {
+    void warnIfChanged(input, { name: 'input', what: place, receiver: target.receiver ?? 'unknown' })
+  }
   const { approve } = options
-  const undo = undoOf(options, input, [input], place)
+  const { sent: undo, checkOutput } = undoOf(options, input, [input], place) ?? {}
   checkInterruptible(options.interruptible, place)
   const isInterruptible = options.interruptible ?? target.isInterruptible
   const needed = newOption({ ...options, interruptible: isInterruptible })
@@ -56,9 +63,21 @@ export function remote(target: Target, input: unknown = {}, options: CallOptions
     newOption: needed,
     // A caller that gives the tool's name and a schema does not know whether the tool has `reconcile`.
     assumedType: kind === 'tool' && (target.reconciles || target.isChecked) ? target.output : undefined,
-    read: target.isChecked
-      ? reader(target.output, place)
-      : lenientReader({ what: place, schema: target.output, isParsed: kind === 'tool' }),
+    read: readerOf(target, place, checkOutput),
+  }
+}
+
+function readerOf(
+  { kind, output, isChecked }: Target,
+  what: string,
+  onRead?: (value: unknown) => void,
+): Request['read'] {
+  const read = isChecked ? reader(output, what) : lenientReader({ what, schema: output, isParsed: kind === 'tool' })
+  if (!onRead) return read
+  return (json) => {
+    const value = read(json)
+    Promise.resolve(value).then(onRead, () => {})
+    return value
   }
 }
 

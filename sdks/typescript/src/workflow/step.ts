@@ -165,7 +165,12 @@ export function define(
   const source = { what: origin ? `${place} at ${origin.place}` : place, schema: output, mayPack: true }
   const read = lenientReader(source)
   // An undo gets plain JSON.
-  const write = (value: unknown) => keepOutput(value, undo ? { ...source, mayPack: false } : source)
+  const write = (value: unknown, checkForUndo?: (value: unknown) => void) => {
+    const json = keepOutput(value, undo ? { ...source, mayPack: false } : source)
+    // Without a schema, the caller gets the same JSON, and one warning is enough.
+    checkForUndo?.(output || typeof json !== 'string' ? value : decode(json))
+    return json
+  }
   const isReplayed = isReplayWorker()
   // A node of an earlier release refuses the option `replay`.
   const replay = isReplayed ? settings.replay : undefined
@@ -191,7 +196,8 @@ export function define(
     const watch = Watch.of(sorted, ignore)?.hold(args, attempt.changes, needsApproval || reconcile ? shown : undefined)
     if (sorted.unfamiliar) watch?.addContext(sorted.unfamiliar, attempt.task.run_id)
     const body = () => stubbed('step', name, fn).apply(self, watch?.given.args ?? args)
-    const undone = undo === undefined ? undo : undoOf(settings, input, args, place, positional(sorted, ignore))
+    const { sent: undone, checkOutput } =
+      (undo === undefined ? undo : undoOf(settings, input, args, place, positional(sorted, ignore))) ?? {}
     const judge = isApprove(approve)
       ? (isNew: boolean) => {
           if (isNew) checkParameters(fn, args, sorted, place, ignore)
@@ -225,7 +231,7 @@ export function define(
           const info = { name, runId: attempt.task.run_id, step: start.step, attempt: start.attempt }
           return wrapped(around, info, body, attempt.surroundings.log)
         },
-        write,
+        write: (value) => write(value, checkOutput),
         isIdempotent,
         reconciles: !!reconcile,
         isTransaction,

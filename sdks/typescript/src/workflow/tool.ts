@@ -5,6 +5,7 @@ import { z } from 'zod'
 import { lookUpTool } from '../compat.js'
 import { type ApproveRule, isApprove, ruleOf } from '../engine/approvals.js'
 import { make } from '../engine/calls.js'
+import { rebuiltBy, warnIfChanged } from '../engine/changed-values.js'
 import { checkInterruptible, notInterruptible } from '../engine/drops.js'
 import { type CallOptions, register, type Target } from '../engine/options.js'
 import { currentScope, currentTool, serving } from '../engine/scope.js'
@@ -161,6 +162,7 @@ export function defineTool<S extends z.ZodType, O>(
     isAtMostOnce,
     reconciles: !!reconcile,
     needsApproval: !!approve,
+    receiver: { schema: input, read: parse },
     schema: schema as Target['schema'],
   })
   const tool: WorkerTool<z.input<S>, O> = Object.assign(call, {
@@ -183,8 +185,18 @@ export function defineTool<S extends z.ZodType, O>(
       rate_limit: rateLimit,
     },
   })
-  servedTools.set(tool, { run: plain, lookUp: (context) => lookUpOf(name, options, parse, context) })
+  servedTools.set(tool, {
+    run: (value, context, clear) => plain(value, context, clear).then((result) => checked(result, name, output)),
+    lookUp: (context) => lookUpOf(name, options, parse, context),
+  })
   return tool
+}
+
+/** Returns a result, with a warning if a workflow would get it changed. A plan, a model and an undo expect JSON. */
+async function checked(result: unknown, name: string, output: z.ZodType | undefined): Promise<unknown> {
+  const border = { name: 'output', what: `tool "${name}"`, receiver: rebuiltBy(output) } as const
+  if (currentTool()?.calling.called_by) await warnIfChanged(result, border)
+  return result
 }
 
 function lookUpOf<S extends z.ZodType, O>(
@@ -196,7 +208,8 @@ function lookUpOf<S extends z.ZodType, O>(
   if (typeof reconcile !== 'function') return undefined
   return {
     find: async (value) => stubbed('tool', lookUpTool(name), reconcile)(await parse(value), context),
-    write: async (value) => encodeOutput(output ? await checkOutput(output, value) : value),
+    write: async (value) =>
+      encodeOutput(await checked(output ? await checkOutput(output, value) : value, name, output)),
   }
 }
 

@@ -53,6 +53,8 @@ export interface InboxOptions extends Omit<SleepOptions, 'background'> {
 const SLEEP_OPTIONS = ['name', 'signal', 'background']
 const WAIT_OPTIONS = [...SLEEP_OPTIONS, 'timeout', 'default']
 const MORE_OPTIONS = { approval: ['files', 'groups', 'notSubmitter', 'approvers'], ask: ['files'], signal: [] }
+/** What the node has for a signal without data, and for `null`. */
+const NO_DATA = { anyOf: [{ type: 'null' }, { type: 'object', additionalProperties: false }] }
 const METHODS = { approval: 'ctx.approve', ask: 'ctx.ask', signal: 'ctx.signal' }
 
 /** The request for a timer. It keeps its recorded end when its time is edited. */
@@ -91,7 +93,7 @@ export function question(
   }
   const wait = {
     [kind]: text,
-    schema: schema && jsonSchema(schema),
+    schema: schema && (kind === 'signal' && schema._zod.def.type === 'null' ? NO_DATA : jsonSchema(schema)),
     default: fallback && (options.default ?? null),
     approvers,
   }
@@ -124,7 +126,10 @@ export function inbox(options: InboxOptions, parse: (input: unknown) => Promise<
 }
 
 /** Waits for a signal, and again after one that fails a check which only zod knows, such as `refine`. */
-export function untilFit(scope: Scope, build: () => Request): Promise<unknown> {
+export function untilFit(scope: Scope, schema: z.ZodType, build: () => Request): Promise<unknown> {
+  // Earlier releases have dropped a signal without data, and a replay must do so again. The note tells their waits apart.
+  const note = () => `no_data:${Call.of(promise)!.id}`
+  const wantsNoData = ['null', 'void', 'undefined'].includes(schema._zod.def.type)
   const promise: Promise<unknown> = make(scope, () => {
     const request = build()
     const passOver = (error: Error) => {
@@ -132,16 +137,18 @@ export function untilFit(scope: Scope, build: () => Request): Promise<unknown> {
       if (call.isCancelled || scope.attempt.record.usesLegacyRules) throw error
       const problem = `has dropped a signal that fails a check of its schema, and waits anew (${error?.message})`
       warn(scope, 'unfit_signal', `the wait for ${request.target.slice(SIGNAL.length)} ${problem}`, call.step)
-      const next = untilFit(scope, build)
+      const next = untilFit(scope, schema, build)
       call.successor = Call.of(next)
       return next
     }
     const read = (output: unknown) => {
-      const value = request.read(output)
+      const isNoData = wantsNoData && canonical(output) === '{}' && scope.attempt.record.get(note())
+      const value = request.read(isNoData ? null : output)
       return value instanceof Promise ? whenChecked(Call.of(promise)!, value, passOver) : value
     }
     return { ...request, read }
   })
+  if (wantsNoData && Call.of(promise)?.isNew && !scope.isOver) scope.attempt.remember(note(), true, scope.id)
   return promise
 }
 
