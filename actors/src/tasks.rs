@@ -10,5 +10,7 @@ pub mod messages;
 pub(crate) mod queues;
 pub mod relay;
 pub(crate) mod reports;
+#[doc(hidden)]
+pub mod suspects;
 pub(crate) mod token;
 pub mod workflow;

@@ -44,7 +44,7 @@ pub(crate) mod upgrades;
 pub mod validated;
 
 #[doc(hidden)]
-pub use crate::tasks::{assignment, definition};
+pub use crate::tasks::{assignment, definition, suspects};
 pub use crate::tasks::{declaration, messages, relay, workflow};
 
 /// Another path of [`service`].

@@ -27,6 +27,7 @@ mod roster;
 mod routes;
 mod session;
 mod spread;
+mod suspects;
 pub(crate) mod task;
 pub(crate) mod text;
 mod tool;
@@ -65,6 +66,8 @@ use local_calls::LocalQueue;
 use overdue::{Overdue, OverdueSteps};
 use roster::Rosters;
 use session::Session;
+pub(crate) use suspects::Standing;
+use suspects::Suspects;
 use task::{AttemptEnd, Task};
 use tool::TaskQueue;
 
@@ -149,6 +152,7 @@ pub(crate) struct TaskQueues {
     queues: HashMap<ToolName, TaskQueue>,
     sessions: Sessions,
     dismissed: Dismissed,
+    suspects: Suspects,
     pub(crate) rosters: Rosters,
     /// When the sweeper next has to check each task.
     due: BTreeSet<(Timestamp, TaskId)>,
@@ -195,6 +199,7 @@ impl TaskQueues {
             queues: HashMap::new(),
             sessions: HashMap::new(),
             dismissed: Dismissed::default(),
+            suspects: Suspects::default(),
             rosters: Rosters::default(),
             due: BTreeSet::new(),
             updates: Vec::new(),
@@ -265,8 +270,12 @@ impl TaskQueues {
 
     /// Adds a task to the queues, and to the indexes that match its state.
     pub(crate) fn insert(&mut self, task: Box<Task>) {
-        self.acknowledged.remove(task.id);
+        let (id, is_suspect) = (task.id, task.standing.is_suspect());
+        self.acknowledged.remove(id);
         self.put_back(task);
+        if is_suspect {
+            self.line_up(id);
+        }
     }
 
     /// Reinserts a task that was taken out a moment ago. It cannot be in `acknowledged`, so that lookup is skipped.
@@ -287,8 +296,8 @@ impl TaskQueues {
                 .extend(task.lenders.iter().map(|lender| (*lender, id)));
             queue.offer();
             let weight = self.admission.weight(&task.share.tenant);
-            let key = (task.since, id);
-            self.waiting.push(&lane, &task.share, weight, key, ());
+            self.waiting
+                .push(&lane, &task.share, weight, task.place(), ());
         } else if task.holder.is_some() && self.admission.has_tenants() {
             self.waiting.hold(&lane, &task.share.tenant);
         }
@@ -297,6 +306,7 @@ impl TaskQueues {
             tasks.held.insert(id);
             tasks.portion.working += task.load();
         }
+        self.suspects.add(&task);
         self.due.insert((task.due, id));
         self.tasks.insert(id, task);
     }
@@ -307,6 +317,7 @@ impl TaskQueues {
             self.set_news(id, false);
         }
         self.reference_reads.remove(&id);
+        self.wake_for_next_suspect(id);
         self.take_out(id)
     }
 
@@ -314,8 +325,9 @@ impl TaskQueues {
     fn take_out(&mut self, id: TaskId) -> Option<Box<Task>> {
         let task = self.tasks.remove(&id)?;
         self.due.remove(&(task.due, id));
+        self.suspects.subtract(&task);
         if let Some(queue) = self.queues.get_mut(&task.tool) {
-            let (lane, key) = (queue.lanes.of(task.audience()), (task.since, id));
+            let (lane, key) = (queue.lanes.of(task.audience()), task.place());
             if task.holder.is_some() {
                 queue.held -= 1;
                 if self.admission.has_tenants() {

@@ -24,8 +24,8 @@ use crate::support::term::ShardTerm;
 use crate::tasks::assignment::CallTerms;
 use crate::tasks::definition::DeclaredTool;
 use crate::tasks::messages::GivenFunction;
-use crate::tasks::queues::TaskUpdate;
 use crate::tasks::queues::task::{Holder, StepSettings, Task, TaskContent};
+use crate::tasks::queues::{Standing, TaskUpdate};
 use crate::tasks::token::TaskId;
 use crate::tools::large_input::{self, LargeInput};
 use crate::triggers::services::Services;
@@ -286,9 +286,10 @@ fn task_of(
             timeout,
             is_once,
             start_within: definition.start_within,
-            is_last_chance: state.lost_attempts + 1 >= services.limits.lost_attempts,
+            is_last_chance: run.is_last_chance(step, &services.limits),
             mark: run.mark_of(step, state.attempt),
         },
+        standing: Standing::new(run.suspicion(step)),
         is_recorded: state.lease.is_some() || state.queued().is_some(),
         ..Task::new(id, term.clone(), tool.clone(), state.attempted_at)
     });

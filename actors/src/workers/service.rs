@@ -8,7 +8,7 @@ use crane_core::{Json, ToolName, limits};
 use crane_store::Error;
 use futures_util::future::{join_all, select_all};
 use serde_json::Value;
-use tokio::sync::oneshot;
+use tokio::sync::{oneshot, watch};
 
 use super::catalog;
 use super::late::{self, Keeping, Report};
@@ -26,6 +26,7 @@ use crate::tasks::messages::{
     TaskReport, TaskToken, UpdateReply, WorkerUpdate,
 };
 use crate::tasks::queues::Offer;
+use crate::tasks::suspects::SuspectReport;
 use crate::tasks::token::{TaskId, TaskSeal};
 
 /// What one node does for workers. Cheap to clone.
@@ -353,6 +354,20 @@ impl TaskService {
     pub fn note_partition(&self) {
         let services = &self.0.services;
         services.tasks.lock().cut_off_at = services.clock.now();
+    }
+
+    /// What this node has to tell the others about its suspects.
+    #[doc(hidden)]
+    pub fn suspect_report(&self) -> watch::Receiver<SuspectReport> {
+        self.0.services.tasks.lock().suspect_report()
+    }
+
+    /// Notes what another node has reported about its suspects.
+    #[doc(hidden)]
+    pub fn note_suspects(&self, from: crane_core::NodeName, report: SuspectReport) {
+        let services = &self.0.services;
+        let now = services.clock.now();
+        services.tasks.lock().note_suspects(from, report, now);
     }
 
     /// Whether this node has its lease, if it needs one.

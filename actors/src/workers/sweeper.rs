@@ -14,6 +14,7 @@ use crate::support::memory::clients::Taker;
 use crate::support::memory::{COPIES, Hold, is_large};
 use crate::support::supervised::{fail_point, supervise};
 use crate::support::term::ShardTerm;
+use crate::tasks::queues::task::Task;
 use crate::tasks::queues::{TaskQueues, TaskUpdate};
 use crate::tasks::token::TaskId;
 use crate::tools::large_input::LargeInput;
@@ -171,7 +172,7 @@ impl Sweeper {
     /// Records that a task waits, or who holds it. Returns whether that is durable and still so.
     pub(super) async fn record(&self, id: TaskId) -> bool {
         let clock = &self.services.clock;
-        let lease = |task: &crate::tasks::queues::task::Task| {
+        let lease = |task: &Task| {
             task.holder
                 .as_ref()
                 .map(|holder| (holder.lease.clone(), holder.until))
@@ -205,6 +206,12 @@ impl Sweeper {
                 task.duration_us(now)
             });
             let TaskId { step, attempt, .. } = id;
+            // A dry run and a look-up have no count of losses.
+            let is_step = |task: &&Task| task.trial.is_none() && !attempt.is_look_up();
+            let task = queues.task(id).filter(is_step);
+            if matches!(outcome, Outcome::Lost) && task.is_some_and(|it| it.standing.is_excused) {
+                return Some(Command::LostAmongSuspects(step, attempt));
+            }
             let (outcome, duration_us) = (outcome.clone(), duration_us.unwrap_or(0));
             Some(Command::StepReported {
                 step,
@@ -215,7 +222,7 @@ impl Sweeper {
         });
         delivered.await.inspect_err(|_| {
             self.services.tasks.lock().change(id, |task| {
-                task.is_ending = false;
+                (task.is_ending, task.standing.is_excused) = (false, false);
                 task.excuse_until(self.services.clock.now());
             });
         })

@@ -56,6 +56,8 @@ pub mod schedule;
 pub mod score;
 #[cfg(test)]
 mod stopwatch;
+#[doc(hidden)]
+pub mod suspects;
 pub mod tenant;
 pub mod text;
 pub mod time;

@@ -23,6 +23,7 @@ mod polls;
 mod proxy;
 mod results;
 mod sessions;
+mod suspects;
 mod texts;
 mod updates;
 

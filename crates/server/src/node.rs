@@ -253,6 +253,11 @@ impl Node {
             let frontend = frontend.clone();
             async move { frontend.watch_partitions().await }
         });
+        let frontend = self.router.frontend().clone();
+        cluster.keep("reporting suspects", move || {
+            let frontend = frontend.clone();
+            async move { frontend.report_suspects().await }
+        });
         let (link, lease) = (self.router.caps(), cluster.lease());
         cluster.keep("exchanging grants of caps", move || {
             let link = link.clone();

@@ -229,6 +229,7 @@ impl TaskQueues {
     /// The task whose turn it is among those that a session can take.
     fn next_waiting(&mut self, id: &SessionId, room: Room) -> Option<TaskId> {
         let session = self.sessions.get(id)?;
+        let taker = (id, session);
         let spread = Spread {
             sessions: &self.sessions,
             rosters: &self.rosters,
@@ -260,15 +261,18 @@ impl TaskQueues {
             // A call of a removed run may still be running under the same task id.
             let is_free = !self.overdue.contains_key(id);
             let task = self.tasks.get_mut(id).filter(|_| is_free).zip(asked.get());
-            task.is_some_and(|(task, (tool, hash))| suits(task, tool, hash, &mut self.updates))
+            task.is_some_and(|(task, (tool, hash))| {
+                self.suspects.admit(task, taker) && suits(task, tool, hash, &mut self.updates)
+            })
         });
         turn.map(|turn| turn.key.1)
     }
 
     /// A task for the session that a cap (a cluster-wide limit) blocks, but that can borrow the slot of a step which
     /// waits for it.
-    fn next_borrower(&mut self, session: &SessionId, room: Room) -> Option<TaskId> {
-        let session = self.sessions.get(session)?;
+    fn next_borrower(&mut self, id: &SessionId, room: Room) -> Option<TaskId> {
+        let session = self.sessions.get(id)?;
+        let taker = (id, session);
         session.tools.iter().find_map(|served| {
             let queue = self.queues.get(&served.name).filter(|queue| {
                 !queue.borrowers.is_empty() && queue.has_offers() && room.takes(queue.is_workflow())
@@ -292,6 +296,7 @@ impl TaskQueues {
                     let task = self.tasks.get_mut(id)?;
                     let may_borrow = task.borrows_at <= now
                         && session.may_take(task)
+                        && self.suspects.admit(task, taker)
                         && self.admission.can_borrow(task.request())
                         && suits(task, tool, hash, &mut self.updates);
                     may_borrow.then_some(*id)

@@ -36,7 +36,9 @@ impl TaskQueues {
     /// Runs one sweep, and returns the work to do outside the lock. If the node `is_full`, waiting tasks are recorded
     /// at once, so that their runs give up their slots.
     pub(crate) fn sweep(&mut self, now: Timestamp, is_full: bool) -> Vec<TaskUpdate> {
+        let passed = now.since(self.swept_at).min(limits::NODE_PAUSE);
         self.follow_clock(now);
+        self.sweep_suspects(passed, now);
         let mut reasons = HashMap::new();
         while let Some(&(at, id)) = self.due.first()
             && at <= now
@@ -50,6 +52,7 @@ impl TaskQueues {
             self.insert(task);
         }
         for id in self.silent(now) {
+            self.judge_loss(id);
             self.give_up(id, now);
         }
         self.sweep_overdue(now);

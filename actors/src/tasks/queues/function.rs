@@ -115,10 +115,14 @@ impl TaskQueues {
         if std::mem::take(&mut task.function.is_fetching) && is_delivered {
             self.set_news(id, false);
         }
+        self.follow_suspect(id, run);
     }
 
     /// Notes whether the holder of a function has something to fetch.
     pub(crate) fn set_news(&mut self, id: TaskId, has_news: bool) {
+        if has_news {
+            self.resume_suspect(id);
+        }
         let holder = self.tasks.get(&id).and_then(|task| task.session());
         let Some(session) = holder.and_then(|holder| self.sessions.get_mut(holder)) else {
             return;

@@ -8,6 +8,7 @@ use std::collections::{BTreeSet, HashMap, HashSet};
 use std::sync::Arc;
 use std::time::Duration;
 
+use crane_core::suspects::Company;
 use crane_core::{NodeName, ShardId, Timestamp, ToolName, limits};
 use tokio::sync::Notify;
 
@@ -49,6 +50,7 @@ pub(super) struct Session {
     pub(super) last_poll: LastPoll,
     pub(super) tasks: SessionTasks,
     pub(super) news: News,
+    pub(super) company: Company,
     /// The tasks that the worker must stop, each with whether a poll was told so. They stay for as long as the worker
     /// lists them, since responses may be lost.
     pub(super) stops: HashMap<TaskToken, (StopReason, bool)>,
@@ -172,9 +174,17 @@ impl Session {
 
     /// Whether it may take a task of a tool that it serves.
     pub(super) fn may_take(&self, task: &Task) -> bool {
-        let is_of_group =
-            task.group == self.group || task.group.is_none() && !self.is_for_replays();
-        is_of_group && Route::leading_to(&self.code).any(|route| route == task.function.route)
+        self.is_for_group(task.group.as_ref())
+            && Route::leading_to(&self.code).any(|route| route == task.function.route)
+    }
+
+    /// Whether it asks for the tasks of a tool in a worker group.
+    pub(super) fn serves(&self, tool: &ToolName, group: Option<&Arc<str>>) -> bool {
+        self.is_for_group(group) && self.tools.iter().any(|served| served.name == *tool)
+    }
+
+    fn is_for_group(&self, group: Option<&Arc<str>>) -> bool {
+        group == self.group.as_ref() || group.is_none() && !self.is_for_replays()
     }
 
     /// The version to record if it takes this task. A node that has just started may get an entry before any poll,

@@ -19,6 +19,7 @@ use crane_core::{Address, Attempt, Event, Json, Seq, Timestamp, ToolName, limits
 use super::lanes::Audience;
 use super::local_calls::LocalCalls;
 use super::routes::Route;
+use super::suspects::Standing;
 use super::text::OpenTexts;
 use crate::admission::caps::Lender;
 use crate::admission::gate::Verdict;
@@ -54,6 +55,7 @@ pub(crate) struct Task {
     /// When the attempt started.
     pub(crate) since: Timestamp,
     pub(crate) settings: StepSettings,
+    pub(crate) standing: Standing,
     /// The task's signed token, which is computed when first needed.
     pub(crate) token: Option<TaskToken>,
     pub(crate) holder: Option<Holder>,
@@ -77,7 +79,7 @@ pub(crate) struct StepSettings {
     /// Whether the step sets at-most-once delivery; `None` means what the tool declares when a worker takes the task.
     pub(crate) is_once: Option<bool>,
     pub(crate) start_within: Option<Duration>,
-    /// Whether the loss of this attempt would poison the step.
+    /// Whether the loss of this attempt could poison the step.
     pub(crate) is_last_chance: bool,
     /// The time of the rewind (a loss of stored data) that the run had recorded last when this attempt began.
     pub(crate) mark: Option<Timestamp>,
@@ -218,6 +220,7 @@ impl Task {
             content: None,
             since,
             settings: StepSettings::default(),
+            standing: Standing::default(),
             token: None,
             holder: None,
             due: since,
@@ -266,7 +269,10 @@ impl Task {
 
     /// Whether it is in the queue of its tool.
     pub(super) fn is_offered(&self) -> bool {
-        self.is_waiting() && self.content.is_some() && !self.is_leaving
+        self.is_waiting()
+            && self.content.is_some()
+            && !self.is_leaving
+            && !self.standing.is_held_back()
     }
 
     pub(super) fn session(&self) -> Option<&SessionId> {

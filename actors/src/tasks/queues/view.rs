@@ -152,6 +152,9 @@ impl TaskQueues {
                     if reason == WaitKind::NoWorker {
                         unserved.extend(self.unserved(task, now).map(|why| (step, why)));
                     }
+                    if reason == WaitKind::AllBusy && task.is_in_line() {
+                        run.show_kept_apart(step);
+                    }
                     if reason == WaitKind::AllBusy
                         && let Some(blocked) = self.admission.cap_in_the_way(request)
                     {
@@ -183,7 +186,8 @@ impl TaskQueues {
                 .serving(tool, now)
                 .map(|session| session.room(self.is_workflow(tool)))
                 .sum(),
-            waiting: self.queues.get(tool).map_or(0, |queue| queue.lanes.len()),
+            waiting: self.queues.get(tool).map_or(0, |queue| queue.lanes.len())
+                + self.suspects.held_back(tool),
         }
     }
 
@@ -224,10 +228,10 @@ impl TaskQueues {
     pub(crate) fn show_metrics(&self, now: Timestamp) {
         // Every metric is there before the first tool is declared.
         let mut loads = BTreeMap::from([(TaskMetrics::new("other").label, TaskLoad::default())]);
-        for queue in self.queues.values() {
+        for (tool, queue) in &self.queues {
             let load = loads.entry(queue.metrics.label.clone()).or_default();
             load.busy += queue.held;
-            load.waiting += queue.lanes.len();
+            load.waiting += queue.lanes.len() + self.suspects.held_back(tool);
             let oldest = queue.oldest(&self.waiting).unwrap_or(now);
             load.oldest = load.oldest.max(now.since(oldest));
         }

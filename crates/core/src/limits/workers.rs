@@ -40,6 +40,18 @@ pub const TASK_INPUT_BYTES: usize = 512 << 10;
 pub const TASK_LEASE: Duration = Duration::from_secs(15);
 /// The shortest lease; also that of repeatable tasks after their worker's connection was closed.
 pub const SHORTEST_LEASE: Duration = Duration::from_secs(3);
+/// How long a task is kept apart from other suspects after its first loss, at most.
+#[doc(hidden)]
+pub const FIRST_SUSPECT_WAIT: Duration = Duration::from_secs(15);
+/// How long a task is kept apart from other suspects after any loss, at most.
+#[doc(hidden)]
+pub const SUSPECT_WAIT: Duration = Duration::from_secs(60);
+/// How long a node relies on what another has reported about its suspects. It covers the takeover of a dead node.
+#[doc(hidden)]
+pub const SUSPECT_MEMORY: Duration = Duration::from_secs(10);
+/// Losses in a row that poison a task even if none of them counted against it, unless `lost_attempts` is higher.
+#[doc(hidden)]
+pub const WORKER_LOSSES: u32 = 10;
 /// The longest code version.
 pub const CODE_VERSION_BYTES: usize = 128;
 /// Versions that a node remembers having offered to its held runs.

@@ -9,6 +9,7 @@ pub(super) mod facts;
 pub(super) mod kind;
 pub(super) mod ledger;
 pub(super) mod live;
+pub(super) mod losses;
 mod nesting;
 pub(super) mod notes;
 pub(super) mod part;

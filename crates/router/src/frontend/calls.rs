@@ -15,6 +15,7 @@ use crane_actors::workers::messages::{
     WorkerUpdate,
 };
 use crane_actors::workers::relay::{RelayBatch, RelayedClaim};
+use crane_actors::workers::suspects::SuspectReport;
 use crane_cluster::gateway::envelope::{self, Reply, WAITS};
 use crane_core::{Epoch, Json, NodeName, ToolName, limits};
 use futures_util::future::join_all;
@@ -55,6 +56,8 @@ pub(super) enum WorkCall {
     Forward(Box<WorkerUpdate>),
     /// The validated input of a task. Earlier releases do not understand it.
     Validated(TaskToken, Json),
+    /// The suspects of the named node. Earlier releases do not understand it.
+    Suspects(NodeName, SuspectReport),
 }
 
 /// The other node does not know the call.
@@ -169,6 +172,10 @@ impl WorkerFrontend {
             Ok(WorkCall::Stream(sent)) => reply(service.stream(&sent).await),
             Ok(WorkCall::Dismiss(dismissal)) => {
                 service.dismiss(&dismissal);
+                reply(Ok(()))
+            }
+            Ok(WorkCall::Suspects(from, report)) => {
+                service.note_suspects(from, report);
                 reply(Ok(()))
             }
             Ok(WorkCall::Leave(id, is_cut)) => {

@@ -89,6 +89,9 @@ impl Run {
                 | Command::CallQueued { .. }
                 | Command::CallAdmitted { .. }),
             ) => self.moved(cx, command)?,
+            (_, Command::LostAmongSuspects(step, attempt)) => {
+                self.lost_among_suspects(cx, step, attempt)?
+            }
             (_, Command::JudgeValidated(sent)) => self.judge_validated(cx, &sent)?,
             (_, Command::SettleLate(late)) => match self.output_for_undo(&late) {
                 Some(returned) => cx.note(returned),

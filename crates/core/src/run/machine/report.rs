@@ -3,7 +3,8 @@
 //! An attempt that returns an output or an error follows the step's retry policy. The harder case is an attempt that
 //! ends without an answer, because its worker died or its node was stopped. Nobody knows whether it had its effect. A
 //! repeatable call then runs again, while an at-most-once call fails with an unknown outcome. A step whose attempts
-//! are lost too often in a row probably causes the crashes, and fails as *poisoned*.
+//! are lost too often in a row probably causes the crashes, and fails as *poisoned*. [`crate::suspects`] says which
+//! losses of workers count.
 //!
 //! No further attempt starts if the step's *part* (its group, its item or iteration of a loop, or the run itself) is
 //! *stopped*, as after the failure of another step in it.
@@ -104,8 +105,8 @@ impl Run {
             | Outcome::Answered(_)
             | Outcome::Unanswered(_)
             | Outcome::Forwarded(_)
-            | Outcome::Traced(..) => self.lost(cx, step, CRASHED, state),
-            Outcome::Lost => self.lost(cx, step, SILENT, state),
+            | Outcome::Traced(..) => self.crashed(cx, step, state),
+            Outcome::Lost => self.lost_with_worker(cx, step, state, self.shares_blame(step)),
             Outcome::Released => {
                 cx.note(self.interrupted(step, RELEASED, attempt, cx.now, duration_us))
             }
@@ -259,23 +260,58 @@ impl Run {
         }
     }
 
-    /// Decides about an attempt that was lost with its step actor or its worker, while the run itself lives on. `how`
-    /// describes the loss for the error message.
-    fn lost(&self, cx: &mut Context<'_>, step: StepIndex, how: &str, state: &StepState) {
-        let attempt = state.attempt;
-        // This event makes the step ready for another attempt, unless one of the failures below follows it.
-        cx.note(Event::StepAttemptLost { suspected: true }.of(step, attempt));
-        if self.delivery(step) == Delivery::AtMostOnce {
-            cx.note(unknown(step, attempt, how));
-        } else if !self.part_of(step).is_stopped && is_poison(state, cx.limits) {
-            if how == SILENT {
-                // A step that kills its workers cannot harm the node, so the plan decides what its failure means.
-                return cx.note(poisoned(step, state));
+    /// Decides the command `LostAmongSuspects`.
+    pub(in crate::run) fn lost_among_suspects(
+        &self,
+        cx: &mut Context<'_>,
+        step: StepIndex,
+        attempt: Attempt,
+    ) -> Result<(), Rejected> {
+        self.check_current(step, attempt)?;
+        match (self.phase, self.step(step)) {
+            (Phase::Running | Phase::Failing, Some(state)) => {
+                self.lost_with_worker(cx, step, state, false);
             }
-            // The step keeps crashing inside the node, so the whole run fails, whatever its plan says about errors.
+            (Phase::Cancelling, _) => cx.note(cancelled(step, attempt)),
+            _ => return Err(Rejected::Stale { step, attempt }),
+        }
+        Ok(())
+    }
+
+    /// Decides about an attempt that was lost with its worker. `counts` says that no other suspect was running there.
+    fn lost_with_worker(
+        &self,
+        cx: &mut Context<'_>,
+        step: StepIndex,
+        state: &StepState,
+        counts: bool,
+    ) {
+        // A step that kills its workers cannot harm the node, so the plan decides what its failure means.
+        if self.lose(cx, step, SILENT, counts) && state.is_poisoned_by_worker(counts, cx.limits) {
+            cx.note(poisoned(step, state));
+        }
+    }
+
+    /// Decides about an attempt that was lost with its step actor, while the run itself lives on.
+    fn crashed(&self, cx: &mut Context<'_>, step: StepIndex, state: &StepState) {
+        // The step keeps crashing inside the node, so the whole run fails, whatever its plan says about errors.
+        if self.lose(cx, step, CRASHED, true) && is_poison(state, cx.limits) {
             let error = self.poison(cx, step, state);
             self.end_at_once(cx, FailureReason::Poisoned, error, Some(step));
         }
+    }
+
+    /// Records a lost attempt, and returns whether another would follow. `how` describes the loss for the error of an
+    /// at-most-once call.
+    fn lose(&self, cx: &mut Context<'_>, step: StepIndex, how: &str, suspected: bool) -> bool {
+        let attempt = self.last_attempt(step);
+        // This event makes the step ready for another attempt, unless a failure follows it.
+        cx.note(Event::StepAttemptLost { suspected }.of(step, attempt));
+        let is_once = self.delivery(step) == Delivery::AtMostOnce;
+        if is_once {
+            cx.note(unknown(step, attempt, how));
+        }
+        !is_once && !self.part_of(step).is_stopped
     }
 
     /// Schedules another attempt of a call that its tool refused. Jitter keeps the calls that wait for the same tool
@@ -403,7 +439,7 @@ impl Run {
 
 /// The failure of a step whose attempts were lost with their workers too often.
 fn poisoned(step: StepIndex, state: &StepState) -> Fact {
-    let lost = state.lost_attempts + 1;
+    let lost = state.lost_attempts.max(state.losses) + 1;
     let message = format!("poisoned: lost {lost} attempts in a row with their workers");
     let event = Event::StepFailed {
         error: ToolError::new(ErrorKind::Poisoned, message),

@@ -12,6 +12,7 @@ use std::sync::Arc;
 
 use super::children::{Children, LastOrder};
 use super::ledger::Ledger;
+use super::losses::WorkerLosses;
 use super::part::{Group, Progress};
 use super::queuing::Queuing;
 use super::storage::Sparse;
@@ -121,6 +122,8 @@ pub(in crate::run) struct Calls {
     /// Whether a crash was blamed on a step, or a step was lost twice in a row. From then on, every call's start is
     /// made durable first, so that the next crash is blamed on the right step.
     pub(in crate::run) is_suspect: bool,
+    /// The steps that have ever lost an attempt with its worker.
+    pub(in crate::run) worker_losses: BTreeMap<StepIndex, WorkerLosses>,
     /// The steps that have ever ended without an answer. No other step can have an unknown outcome.
     pub(in crate::run) unanswered: BTreeSet<StepIndex>,
     pub(in crate::run) doubts: Sparse<Doubts>,

@@ -26,6 +26,8 @@ pub(in crate::run) struct Readers {
     caps: BTreeMap<StepIndex, Arc<str>>,
     /// For tasks that none of the workers of their tool may take, the sentence that says why.
     unserved: BTreeMap<StepIndex, Arc<str>>,
+    /// For tasks that are kept apart from other suspects, the sentence that says so.
+    kept_apart: BTreeMap<StepIndex, Arc<str>>,
     /// For a message that waits in its thread, the run that the thread is executing, and what that run waits for.
     pub(in crate::run) holder: Option<Box<(crate::RunId, Option<crate::Json>)>>,
     late_results: Box<[LateResult]>,
@@ -153,6 +155,24 @@ impl Run {
     /// The text that [`Run::show_unserved`] has set.
     pub fn unserved_text(&self, step: StepIndex) -> Option<&str> {
         self.readers.unserved.get(&step).map(|text| &**text)
+    }
+
+    /// Shows that a task waits because it is kept apart from other [suspects](crate::suspects). Only for readers.
+    #[doc(hidden)]
+    pub fn show_kept_apart(&mut self, step: StepIndex) {
+        let Some(suspicion) = self.suspicion(step) else {
+            return;
+        };
+        let text = format!(
+            "it was lost with its worker, and waits up to {:?} for one that runs no other lost task",
+            suspicion.patience()
+        );
+        self.readers.kept_apart.insert(step, text.into());
+    }
+
+    /// The text that [`Run::show_kept_apart`] has set.
+    pub(in crate::run) fn kept_apart_text(&self, step: StepIndex) -> Option<&str> {
+        self.readers.kept_apart.get(&step).map(|text| &**text)
     }
 
     /// The time that [`Run::show_next_call`] has set.

@@ -128,7 +128,7 @@ pub struct CallHistory {
     /// this reaches `limits.lost_attempts`, the step fails as poisoned.
     pub lost_attempts: u32,
     /// How many attempts of this round were lost in a row. Unlike `lost_attempts`, this includes the losses for which
-    /// the step was not blamed, so it can put a run under suspicion but does not poison the step.
+    /// the step was not blamed, so it can put a run under suspicion, and poisons the step only at a higher limit.
     pub losses: u32,
     /// Whether the attempt before the current one was lost to a crash.
     pub was_lost: bool,

@@ -345,8 +345,9 @@ pub fn waiting_for(run: &Run, step: StepIndex) -> Option<Waiting<'_>> {
     if state.status != StepStatus::Waiting {
         return None;
     }
-    // A reader may have added why the call cannot start: a cap is reached, or no worker serves it.
+    // A reader may have added why the call cannot start: a cap is reached, no worker serves it, or it is a suspect.
     let cause = run.cap_text(step).or(run.unserved_text(step));
+    let cause = cause.or(run.kept_apart_text(step));
     let call = run.call_for_lists(step).map(Box::new);
     Some(Waiting {
         kind: state.wait_kind()?,

@@ -339,7 +339,7 @@ impl Run {
         // so that the next crash is blamed on the right step.
         self.facts.calls.is_suspect |=
             suspected || self.step(step).is_some_and(|state| state.losses > 0);
-        self.change(step, |state| state.lose(suspected));
+        self.count_loss(step, suspected);
         self.release(step);
     }
 

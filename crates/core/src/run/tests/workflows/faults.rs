@@ -71,6 +71,100 @@ fn three_losses_without_a_new_call_poison_a_workflow() {
     assert_eq!(flow.bench.run.failure, Some(FailureReason::Poisoned));
 }
 
+/// The worker of `order` dies while it also runs another suspect.
+fn kill_among_suspects(flow: &mut Flow) {
+    let code = flow.bench.index("order:code");
+    let lost = Command::LostAmongSuspects(code, flow.bench.run.last_attempt(code));
+    assert_eq!(flow.try_commands(vec![lost]), [Ok(())]);
+}
+
+fn suspected_losses(flow: &Flow) -> Option<u32> {
+    let suspicion = flow.bench.run.suspicion(flow.bench.index("order:code"));
+    suspicion.map(|suspicion| suspicion.losses)
+}
+
+#[test]
+fn losses_among_suspects_poison_only_at_ten_or_at_a_higher_limit() {
+    for (lost_attempts, losses) in [(3, 10), (12, 12)] {
+        let limits = Limits {
+            lost_attempts,
+            ..Limits::default()
+        };
+        let mut flow = Flow::of(&order(json!({})), limits);
+        for _ in 0..losses {
+            assert_eq!(flow.bench.run.failure, None);
+            flow.say(json!({"calls": [local("a", "convert")]}));
+            kill_among_suspects(&mut flow);
+        }
+        assert_eq!(flow.bench.run.failure, Some(FailureReason::Poisoned));
+        let error = flow.bench.error();
+        assert!(
+            error.contains(&format!("lost {losses} attempts")),
+            "{error}"
+        );
+    }
+}
+
+#[test]
+fn a_loss_among_suspects_neither_counts_nor_clears() {
+    let mut flow = Flow::new();
+    for is_alone in [true, false, false, true, false, true] {
+        assert_eq!(flow.bench.run.failure, None);
+        flow.say(json!({"calls": [local("a", "convert")]}));
+        match is_alone {
+            true => flow.kill(),
+            false => kill_among_suspects(&mut flow),
+        }
+    }
+    assert_eq!(flow.bench.run.failure, Some(FailureReason::Poisoned));
+}
+
+#[test]
+fn an_at_most_once_call_is_not_repeated_after_a_loss_among_suspects() {
+    let mut flow = Flow::new();
+    flow.say(json!({"calls": [once("a", "pay")]}));
+    kill_among_suspects(&mut flow);
+    assert_eq!(flow.item("a")["error"]["kind"], "outcome_unknown");
+}
+
+#[test]
+fn a_function_is_a_suspect_until_its_lost_call_gets_further() {
+    let mut flow = Flow::new();
+    flow.say(json!({"calls": [local("a", "convert")]}));
+    flow.crash();
+    assert_eq!(suspected_losses(&flow), None);
+    flow.kill();
+    flow.crash();
+    assert_eq!(suspected_losses(&flow), Some(1));
+    flow.say(json!({"calls": [local("a", "convert")]}));
+    flow.run_local(local("b", "greet"));
+    assert_eq!(suspected_losses(&flow), Some(1));
+    flow.say(json!({"results": [{"id": "a", "attempt": 2, "output": 1}]}));
+    assert_eq!(suspected_losses(&flow), None);
+}
+
+#[test]
+fn a_function_only_waits_if_nothing_of_it_can_run_in_its_worker() {
+    let nested = json!({"id": "w", "workflow": "child", "parent": "a"});
+    let child = json!({"id": "w", "workflow": "child"});
+    let table = [
+        (json!([]), false),
+        (json!([local("a", "convert")]), false),
+        (json!([child]), true),
+        (json!([{"id": "w", "wait": {"for": "3d"}}]), true),
+        (json!([local("a", "convert"), child]), false),
+        (json!([local("a", "convert"), nested]), true),
+    ];
+    for (calls, expected) in table {
+        let mut flow = Flow::new();
+        for call in calls.as_array().unwrap() {
+            flow.say(json!({"calls": [call]}));
+        }
+        let code = flow.bench.index("order:code");
+        assert_eq!(flow.bench.run.only_waits(code), expected, "{calls}");
+    }
+}
+
 #[test]
 fn each_advance_of_a_call_starts_the_count_of_losses_again_once() {
     let call = json!({"calls": [option(local("a", "pay"), "approve", json!(true))]});

@@ -331,7 +331,11 @@ impl World {
             })
         };
         match self.dice.below(7) {
-            0..=2 => _ = self.turn(end(Outcome::Lost)),
+            0 | 1 => _ = self.turn(end(Outcome::Lost)),
+            2 => {
+                let lost = function.map(|(step, at)| Command::LostAmongSuspects(step, at));
+                self.command(Vec::from_iter(lost));
+            }
             3 => _ = self.turn(end(Outcome::Released)),
             4 => {
                 assert_eq!(self.flow.bench.replayed(), self.flow.bench.run);
