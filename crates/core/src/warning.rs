@@ -87,6 +87,8 @@ pub enum WarningKind {
     RequestInTransaction,
     /// A transaction's function has written through another connection.
     WriteBesideTransaction,
+    /// A step or a function has used up its attempts, and each got the same recorded answer of a call inside.
+    StaleAnswer,
 }
 
 impl WarningKind {

@@ -23,6 +23,7 @@
 //!   end of the turn ──> the changes of the record since the last answer                 answer
 //!   a request to a model ──> the recorded call that fits, or a new one                  proxy
 //!   an end after a failed request ──> another attempt, or a warning                     outage
+//!   the last of several equal failures ──> a warning, if the record answered each       stale_answers
 //! ```
 //!
 //! [`fold`] builds the record from events. Other features read it in `state/record.rs`, and ask the executor of a step
@@ -53,6 +54,7 @@ mod resolve;
 mod runs_to_read;
 mod signals;
 mod skipped;
+mod stale_answers;
 mod stricter;
 mod thread_state;
 mod versions;

@@ -41,6 +41,7 @@ export const KINDS = [
   'joined_call',
   'request_in_transaction',
   'write_beside_transaction',
+  'stale_answer',
 ] as const
 
 /** The kind of a warning of a run. */

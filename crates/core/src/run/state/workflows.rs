@@ -117,6 +117,17 @@ pub(in crate::run) struct Workflow {
     pub(in crate::run) versions: Versions,
     pub(in crate::run) subjects: Subjects,
     pub(in crate::run) if_cancelled: IfCancelled,
+    /// The function and the local calls that have raised an error, and have not ended.
+    pub(in crate::run) failures: BTreeMap<StepIndex, Failures>,
+}
+
+/// The errors that the attempts of a function or a local call have raised.
+#[derive(Clone, Debug, PartialEq)]
+pub(in crate::run) struct Failures {
+    /// The event of the first.
+    pub(in crate::run) first: Seq,
+    /// Their message, if all have the same.
+    pub(in crate::run) message: Option<Arc<str>>,
 }
 
 /// What is remembered of the times that a function was held for a person.

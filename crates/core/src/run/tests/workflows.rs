@@ -33,6 +33,7 @@ mod sent;
 mod signal_names;
 mod signals;
 mod skipped;
+mod stale_answers;
 mod stricter;
 mod threads;
 mod traces;

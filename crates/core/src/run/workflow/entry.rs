@@ -298,12 +298,14 @@ impl<'l> Deciding<'_, 'l> {
         output: Option<&Json>,
         error: Option<&CallError>,
     ) -> Result<(), CutShort> {
-        // Agent frameworks swallow the errors of model requests, so code that returns after one may have an incomplete
-        // result.
-        if error.is_none() {
-            let warning = self.run.warning_of_failed_model(self.workflow, step);
-            self.cx.decision.events.extend(warning);
-        }
+        let (run, workflow) = (&*self.run, self.workflow);
+        let warning = match error {
+            Some(error) => run.warning_of_stale_answer(workflow, step, &error.to_error()),
+            // Agent frameworks swallow the errors of model requests, so code that returns after one may have an
+            // incomplete result.
+            None => run.warning_of_failed_model(workflow, step),
+        };
+        self.cx.decision.events.extend(warning);
         self.report(step, outcome(output, error))
     }
 

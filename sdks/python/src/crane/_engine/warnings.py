@@ -48,6 +48,7 @@ Kind = Literal[
     "joined_call",
     "request_in_transaction",
     "write_beside_transaction",
+    "stale_answer",
 ]
 
 standing: list[str] = []

@@ -75,7 +75,11 @@ impl Run {
     }
 
     /// The calls that a function or a local call has made itself.
-    fn calls_made_by(&self, workflow: StepIndex, caller: StepIndex) -> Vec<StepIndex> {
+    pub(in crate::run::workflow) fn calls_made_by(
+        &self,
+        workflow: StepIndex,
+        caller: StepIndex,
+    ) -> Vec<StepIndex> {
         let Some(record) = self.record(workflow) else {
             return Vec::new();
         };

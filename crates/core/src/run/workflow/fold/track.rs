@@ -205,6 +205,7 @@ impl Run {
         };
         if executor == Executor::Function {
             self.track_code(workflow, step);
+            self.track_failures(workflow, step);
             return self.leave_dropped_calls(workflow, step, at);
         }
         if self.status_of(step) == Some(StepStatus::Cancelled) {
@@ -217,6 +218,7 @@ impl Run {
         }
         if executor == Executor::Local {
             self.track_local(workflow, step);
+            self.track_failures(workflow, step);
             self.leave_dropped_calls(workflow, step, at);
         }
         self.restage(workflow, step, at);
