@@ -18,6 +18,7 @@ mod passes;
 mod reused_keys;
 mod slips;
 mod spreading;
+mod suspects;
 mod tasks;
 mod threads;
 mod undos;

@@ -4,6 +4,7 @@ mod fairness;
 mod outages;
 mod races;
 mod relaying;
+mod suspects;
 mod undos;
 mod versions;
 mod views;
