@@ -31,7 +31,7 @@ static VERSION: Global<u64> = Global::new();
 /// The tools or workflows that a group of identical workers serves.
 #[derive(Clone, Copy)]
 pub(crate) enum Program {
-    /// A tool whose calls each take `input.time` milliseconds.
+    /// A tool whose calls each take `input.time` milliseconds, or kill their worker after `input.kills_after`.
     Tool {
         service: Service,
         slots: usize,

@@ -6,6 +6,7 @@ mod chats;
 mod claims;
 mod diaries;
 mod erasure;
+mod killers;
 mod models;
 mod operators;
 mod orders;
@@ -60,6 +61,7 @@ pub(crate) enum Workload {
     Agents,
     Budgets,
     Erasure,
+    Killers,
     /// The only workload that tolerates rewinds of the database.
     Restores,
 }
@@ -100,6 +102,7 @@ impl Workload {
             Self::Agents => steps::every(5_000, models::agents).boxed(),
             Self::Budgets => models::budgets().boxed(),
             Self::Restores => restores::run().boxed(),
+            Self::Killers => killers::run().boxed(),
             Self::Erasure => erasure::run().boxed(),
         }
     }

@@ -37,6 +37,8 @@ pub(crate) enum Situation {
     ForkRefused,
     HeldAroundPayment,
     KeyReused,
+    KillerPoisoned,
+    LossExcused,
     MessageJoined,
     OutcomeAsked,
     OutcomeUnknown,

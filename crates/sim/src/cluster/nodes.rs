@@ -99,8 +99,7 @@ fn configure(node: Machine) -> Config {
     config.cluster.lease = Duration::from_millis(setup.lease);
     config.limits.active_runs = setup.active_runs;
     config.limits.inline_bytes = setup.inline_bytes;
-    // No simulated step causes a crash, so none should fail as `poisoned`, however many crashes interrupt it.
-    config.limits.lost_attempts = 50;
+    config.limits.lost_attempts = setup.lost_attempts;
     config
 }
 

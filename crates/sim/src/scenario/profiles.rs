@@ -1,6 +1,7 @@
 //! Profiles, which decide how a seed chooses its faults, workloads and setup. The mixed profile combines them at
 //! random, to find unexpected bugs. Each narrow profile makes a few features interact often.
 
+use crane_core::limits::{SUSPECT_WAIT, WORKER_LOSSES};
 use strum::{Display, EnumString, VariantArray};
 
 use super::{Ending, Scenario};
@@ -41,7 +42,9 @@ pub(crate) enum Profile {
     Drops,
     /// Functions that try a payment again, while an operator interferes and deployments change options.
     Doubts,
-    /// All workloads at once, for a few seconds.
+    /// A task that keeps killing its worker, under the default limit of lost attempts.
+    Poison,
+    /// All workloads but `Killers` at once, for a few seconds.
     Everything,
     /// Payments, while the database loses acknowledged writes. This profile runs only when it is requested by name.
     Rewinds,
@@ -75,6 +78,11 @@ impl Profile {
                 .retain(|workload| ![Payments, CappedBacklog, Transfers, Rates].contains(workload));
             setup.patience += crane_core::limits::PARTITION_GRACE.as_millis() as u64;
         }
+        if workloads.contains(&Killers) {
+            // Faults may interrupt a task of another workload three times, but not ten.
+            setup.lost_attempts = setup.lost_attempts.min(WORKER_LOSSES);
+            setup.patience += u64::from(WORKER_LOSSES) * SUSPECT_WAIT.as_millis() as u64;
+        }
         Scenario {
             setup,
             faults,
@@ -90,7 +98,8 @@ impl Profile {
                 some(WORKLOADS, pick(&[4, 8])),
             ),
             Self::MixedRewinds => (faults_with_rewinds(), vec![Restores]),
-            Self::Everything => (FAULTS.to_vec(), WORKLOADS.to_vec()),
+            Self::Everything => (FAULTS.to_vec(), WORKLOADS[..Killers as usize].to_vec()),
+            Self::Poison => (some(&[Drain, SlowStore, Kill], 3), vec![Killers]),
             Self::Submissions => (
                 vec![Ambush, Ambush, FullDisk, SlowStore],
                 vec![Twins, Unkeyed],
@@ -194,6 +203,12 @@ impl Profile {
                 task_lease: 8_000,
                 ..usual
             },
+            Self::Poison => Setup {
+                nodes: pick(&[1, 2, 3]),
+                lost_attempts: 3,
+                fault_gap: 20_000,
+                ..usual
+            },
             Self::Rewinds => sometimes_crowded(&Self::Ledger.setup()),
             Self::Rolling => Setup {
                 is_orderly: true,
@@ -231,10 +246,10 @@ fn faults_of_drops() -> Vec<Fault> {
 }
 
 /// The workloads that can end although the last fault never does. `ReusedKeys` waits for retention, which needs a period
-/// without faults.
+/// without faults, and `Killers` needs nodes that hear of each other's suspects.
 fn workloads_without_calm() -> Vec<Workload> {
     let mut workloads = WORKLOADS.to_vec();
-    workloads.retain(|workload| *workload != ReusedKeys);
+    workloads.retain(|workload| ![ReusedKeys, Killers].contains(workload));
     workloads
 }
 

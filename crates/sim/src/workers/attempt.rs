@@ -65,6 +65,11 @@ impl Attempt {
         self.worker.version
     }
 
+    /// Kills the worker, as the kernel does for lack of memory.
+    pub(crate) async fn kill_worker(&self) -> Option<()> {
+        self.worker.die().await
+    }
+
     /// Makes a call that the node carries out.
     pub(crate) async fn call(&mut self, call: Value) -> Option<End> {
         self.make(call, None).await

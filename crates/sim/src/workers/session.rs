@@ -13,6 +13,7 @@ use super::{Attempt, Program, Racer, biller, payer, task};
 use crate::checks::excuses::{self, Culprit};
 use crate::cluster::client::{items, run_id, text};
 use crate::cluster::http::{Broken, Request};
+use crate::faults::acts;
 use crate::world::conditions::{self, Condition};
 use crate::world::scheduler::Process;
 use crate::world::{Global, below, ensure, now, one_in, setup, sleep};
@@ -48,6 +49,12 @@ impl Worker {
     /// Stops the worker as SIGTERM does: it finishes its tasks and closes its session.
     pub(crate) fn stop(&self) {
         self.is_stopping.send_replace(true);
+    }
+
+    /// Kills the worker from within one of its tasks.
+    pub(super) async fn die<T>(&self) -> T {
+        acts::kill_process(&self.process);
+        std::future::pending().await
     }
 
     pub(super) async fn until_stopping(&self) {

@@ -17,6 +17,10 @@ use crate::world::{ensure, now, sleep};
 pub(super) async fn carry_out(worker: &Worker, service: Service, task: &Value) {
     let (id, run, step) = (text(&task["task"]), run_id(task), text(&task["step"]));
     let (owner, begun) = (journal::look(run, |journal| journal.owner()), now());
+    if let Some(time) = task["input"]["kills_after"].as_u64() {
+        sleep(time).await;
+        return worker.die().await;
+    }
     let time = task["input"]["time"].as_u64().unwrap_or(100);
     let receipt = service.call(run, step, text(&task["key"]), time).await;
     if Some(now() - begun) > task["timeout_ms"].as_u64() {

@@ -31,6 +31,8 @@ pub(crate) struct Setup {
     pub(crate) drain_timeout: Millis,
     pub(crate) active_runs: usize,
     pub(crate) inline_bytes: usize,
+    /// By default, it is so high that no task is poisoned, however many faults interrupt it.
+    pub(crate) lost_attempts: u32,
     /// Whether all faults are orderly, so that no request may fail.
     pub(crate) is_orderly: bool,
 }
@@ -51,6 +53,7 @@ impl Default for Setup {
             drain_timeout: 20_000,
             active_runs: 10_000,
             inline_bytes: 16 << 10,
+            lost_attempts: 50,
             is_orderly: false,
         }
     }
