@@ -186,17 +186,6 @@ export interface components {
             /** @description The public address of the node, to which the page adds a path such as `/chat/ai-sdk`. */
             url: string;
         };
-        /** @description A completed at-most-once call that a fork may make again. */
-        CompletedCall: {
-            /** @description Whether `from` names the call itself, so that `repeat` need not. */
-            named: boolean;
-            /** @description The run that has made the call: the source, a child run, or a run from which these have kept it. */
-            run_id: string;
-            /** @description The address of the call in that run. */
-            step: string;
-            /** @description The step of the source that `repeat` names for it. */
-            via: string;
-        };
         /** @description Why a workflow is held: it may repeat an effect or skip a recorded call. */
         Divergence: {
             call?: components["schemas"]["DivergentCall"] | null;
@@ -365,9 +354,11 @@ export interface components {
             /** @description The calls of the source with an unknown outcome that the fork would or may make again, by their addresses in the source. */
             unknown_outcomes?: string[];
             /** @description The completed at-most-once calls that the fork may make again. */
-            completed_calls?: components["schemas"]["CompletedCall"][];
+            completed_calls?: components["schemas"]["StandingCall"][];
             /** @description The calls besides `unknown_outcomes` that may have had an effect, and that the fork may make again. */
             possible_effects?: components["schemas"]["PossibleEffect"][];
+            /** @description The at-most-once calls besides `unknown_outcomes` that are still running, and that the fork may make as well. */
+            running_calls?: components["schemas"]["StandingCall"][];
         };
         /**
          * @description What a look-up has found for a call that has ended in doubt. Another run may have made that effect, so it settles
@@ -1330,6 +1321,17 @@ export interface components {
              * @description Dollars for models; null if one of them has no price.
              */
             usd?: number | null;
+        };
+        /** @description An at-most-once call that has completed or is still running, and that a fork may make again. */
+        StandingCall: {
+            /** @description Whether `from` names the call itself, so that `repeat` need not. */
+            named: boolean;
+            /** @description The run that has made the call: the source, a child run, or a run from which these have kept it. */
+            run_id: string;
+            /** @description The address of the call in that run. */
+            step: string;
+            /** @description The step of the source that `repeat` names for it. */
+            via: string;
         };
         /** @description Steps by status. */
         StepCounts: {

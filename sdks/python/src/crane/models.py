@@ -151,26 +151,6 @@ class ChatPass(BaseModel):
     ]
 
 
-class CompletedCall(BaseModel):
-    """
-    A completed at-most-once call that a fork may make again.
-    """
-
-    model_config = ConfigDict(
-        extra="allow",
-        protected_namespaces=(),
-    )
-    named: Annotated[bool, Field(description="Whether `from` names the call itself, so that `repeat` need not.")]
-    run_id: Annotated[
-        str,
-        Field(
-            description="The run that has made the call: the source, a child run, or a run from which these have kept it."
-        ),
-    ]
-    step: Annotated[str, Field(description="The address of the call in that run.")]
-    via: Annotated[str, Field(description="The step of the source that `repeat` names for it.")]
-
-
 class DivergentCall(BaseModel):
     """
     One side of a divergence.
@@ -562,6 +542,26 @@ class Spent(BaseModel):
     tokens: Annotated[int, Field(description="Input and output of models.", ge=0)]
     tool_calls: Annotated[int, Field(description="Calls of all other tools; further attempts do not count.", ge=0)]
     usd: Annotated[float | None, Field(description="Dollars for models; null if one of them has no price.")] = None
+
+
+class StandingCall(BaseModel):
+    """
+    An at-most-once call that has completed or is still running, and that a fork may make again.
+    """
+
+    model_config = ConfigDict(
+        extra="allow",
+        protected_namespaces=(),
+    )
+    named: Annotated[bool, Field(description="Whether `from` names the call itself, so that `repeat` need not.")]
+    run_id: Annotated[
+        str,
+        Field(
+            description="The run that has made the call: the source, a child run, or a run from which these have kept it."
+        ),
+    ]
+    step: Annotated[str, Field(description="The address of the call in that run.")]
+    via: Annotated[str, Field(description="The step of the source that `repeat` names for it.")]
 
 
 class StepCounts(BaseModel):
@@ -956,12 +956,18 @@ class ForkPreview(BaseModel):
         ),
     ] = None
     completed_calls: Annotated[
-        list[CompletedCall] | None, Field(description="The completed at-most-once calls that the fork may make again.")
+        list[StandingCall] | None, Field(description="The completed at-most-once calls that the fork may make again.")
     ] = None
     possible_effects: Annotated[
         list[PossibleEffect] | None,
         Field(
             description="The calls besides `unknown_outcomes` that may have had an effect, and that the fork may make again."
+        ),
+    ] = None
+    running_calls: Annotated[
+        list[StandingCall] | None,
+        Field(
+            description="The at-most-once calls besides `unknown_outcomes` that are still running, and that the fork may make as well."
         ),
     ] = None
 
