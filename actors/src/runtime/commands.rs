@@ -234,6 +234,7 @@ impl Runtime {
             aliases,
             is_owner,
             changed_value,
+            classes,
         } = IdentifiedSender::unpack(std::mem::take(&mut signal.sender));
         signal.sender = sender;
         let (sent, tools) = (signal.clone(), self.services.tools.current());
@@ -272,6 +273,7 @@ impl Runtime {
         let for_run = IdentifiedSender {
             sender: std::mem::take(&mut signal.sender),
             changed_value,
+            classes,
             ..IdentifiedSender::default()
         };
         signal.sender = for_run.pack();

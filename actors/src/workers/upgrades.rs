@@ -36,6 +36,7 @@ fn needs_drops(entry: &WorkflowEntry) -> bool {
         || !entry.aborted.is_empty()
         || !entry.if_cancelled.is_empty()
         || !entry.result_types.is_empty()
+        || !entry.input_classes.is_empty()
         || !entry.checked.is_empty()
         || calls.any(|call| call.option_of_drops().is_some() || call.awaits_free_name())
 }
@@ -49,6 +50,7 @@ fn do_without_drops(entry: &mut WorkflowEntry) {
     entry.unread.clear();
     entry.if_cancelled.clear();
     entry.result_types.clear();
+    entry.input_classes.clear();
     entry.checked.clear();
     for call in entry.calls.iter_mut().filter(|call| call.refusal.is_none()) {
         if let Some(option) = call.option_of_drops() {

@@ -65,6 +65,8 @@ pub mod tool;
 pub mod trace;
 mod url;
 pub mod usage;
+#[doc(hidden)]
+pub mod value_classes;
 pub mod warning;
 pub mod workflow;
 

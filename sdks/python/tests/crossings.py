@@ -32,7 +32,9 @@ def do_nothing(case: str, value: Any) -> None:
 class Borders:
     """The workflows and tools for values of one type. Sender and receiver find a value by the name of its case."""
 
-    PATHS = ("start", "thread", "inner", "child", "started", "tool", "undo", "look_up", "signal", "answer")
+    BLIND = ("signal", "answer", "named_start", "named_inner", "named_tool")
+    """The paths whose senders do not know the type."""
+    PATHS = ("start", "thread", "inner", "child", "started", "tool", "undo", "look_up", *BLIND)
     RESULTS = ("result", "inner_result", "child_result", "tool_result", "found")
 
     def __init__(self, worker: crane.Worker, name: str, hint: Any) -> None:
@@ -60,7 +62,7 @@ class Borders:
 
         # Each call that is looked up has failed.
         breaker = {"failures_in_a_row": 0, "minimum_calls": 1000}
-        self.hint = hint
+        self.hint, self.name = hint, name
         self.flow, self.tool = worker.workflow(receiver("flow")), worker.tool(receiver("tool"))
         self.turn = worker.workflow(thread="case")(receiver("turn"))
         self.flow_result, self.tool_result = worker.workflow(sender("flow")), worker.tool(sender("tool"))
@@ -82,6 +84,10 @@ class Borders:
             return self.flow.start(case, sent[case]).run_id
         if path in ("signal", "answer"):
             arrived[case] = (ctx.signal if path == "signal" else ctx.ask)("value", self.hint)
+        elif path == "named_inner":
+            ctx.workflow(f"receive_flow_{self.name}", {"case": case, "value": sent[case]})
+        elif path == "named_tool":
+            ctx.call(f"receive_tool_{self.name}", {"case": case, "value": sent[case]})
         elif path in senders:
             arrived[case] = senders[path](case)
         elif path == "undo":
@@ -96,6 +102,9 @@ class Borders:
         sent[case := uuid.uuid4().hex] = value
         if path in ("start", "thread"):
             (run := (self.flow if path == "start" else self.turn).start(case, value)).result()
+        elif path == "named_start":
+            started = client.submit(workflow=f"receive_flow_{self.name}", input={"case": case, "value": value})
+            (run := self.flow.handle(started.run_id)).result()
         elif path == "result":
             arrived[case] = (run := self.flow_result.start(case)).result()
         else:

@@ -81,9 +81,10 @@ KINDS: dict[str, tuple[Any, st.SearchStrategy[Any]]] = {
     "subclass": (Order, st.builds(Gift, note=words, **FIELDS)),
     "lookalike": (list[Decimal | Color | str], st.lists(decimals | st.sampled_from(Color) | words, min_size=1)),
     "untyped": (Any, st.lists(st.recursive(scalars, containers, max_leaves=4), min_size=1, max_size=2)),
+    "wider": (dict[str, list[Any]] | None, st.fixed_dictionaries({"all": st.lists(scalars, min_size=1, max_size=2)})),
 }
-# Who sends a signal or an answer does not know the type of the wait, so these arrive as what that type asks for.
-BY_THE_WAIT = ("subclass", "lookalike", "untyped")
+# Where the sender does not know the receiver's type, these arrive as what that type asks for.
+BY_THE_RECEIVER = ("subclass", "lookalike")
 
 worker = crane.Worker()
 BORDERS = {name: Borders(worker, name, hint) for name, (hint, _) in KINDS.items()}
@@ -125,10 +126,15 @@ def described(value: Any) -> Any:
 @example(case=("time", dt.datetime(2027, 3, 27, 9, tzinfo=BERLIN)))
 @example(case=("floats", [math.inf]))
 @example(case=("entries", [Withdrawal(5)]))
+@example(case=("time", dt.datetime(2027, 3, 27, 9)))
+@example(case=("untyped", [(1, 2)]))
+@example(case=("wider", {"all": [1, Decimal("1.50")]}))
 def test_a_value_arrives_as_it_was_or_warns(client: crane.sync.Client, path: str, case: tuple[str, Any]) -> None:
     kind, value = case
     crossing = BORDERS[kind].cross(client, path, value)
     is_same = described(crossing.arrived) == described(value)
-    is_blind = path in ("signal", "answer")
-    assert is_same or crossing.warnings or (is_blind and kind in BY_THE_WAIT), crossing
-    assert not (is_same and crossing.warnings) or (is_blind and kind == "entries"), crossing
+    # Only a wait notices that two classes of its union fit.
+    is_wait = path in ("signal", "answer")
+    is_asked_for = path in Borders.BLIND and (kind in BY_THE_RECEIVER or (kind == "entries" and not is_wait))
+    assert is_same or crossing.warnings or is_asked_for, crossing
+    assert not (is_same and crossing.warnings) or (is_wait and kind == "entries"), crossing

@@ -3,6 +3,7 @@
 import json
 import uuid
 from collections.abc import Iterator
+from datetime import date
 from http.client import HTTPConnection
 from typing import Any
 from urllib.parse import quote
@@ -25,6 +26,14 @@ def waiting(ctx: crane.sync.Flow) -> Any:
 @worker.workflow(quiet=["changed_value"])
 def quiet(ctx: crane.sync.Flow) -> Any:
     return ctx.signal("end")
+
+
+@worker.workflow
+def later(ctx: crane.sync.Flow) -> None:
+    ctx.signal("go")
+    ctx.signal("day", date)
+    ctx.signal("day")
+    ctx.signal("day")
 
 
 class Api:
@@ -103,3 +112,20 @@ def test_a_worker_warns_of_the_result_of_its_task(api: Api) -> None:
     assert api.client.wait(run).status == "completed"
     assert api.post(f"/work/{task}/changed-value", {"message": "late"})[0] == 204
     assert api.warnings(run.run_id) == [("own", "result", 1)]
+
+
+def test_a_kept_signal_warns_only_if_the_wait_that_takes_it_has_no_type(api: Api) -> None:
+    for days, count in (((date.min, "text", "text"), 0), ((date.min, "text", date.min), 1)):
+        run = later.start()
+        for day in days:
+            run.signal("day", day)
+        run.signal("go")
+        run.result()
+        found = [(message.partition(",")[0], times) for _, message, times in api.warnings(run.run_id)]
+        assert found == [('data of the signal "day" is sent as date', 1)] * count
+
+
+def test_a_fork_gets_the_warning(api: Api) -> None:
+    run = api.client.wait(api.client.submit([{"id": "first", "tool": "echo", "input": {}}]))
+    fork = api.post(f"/runs/{run.run_id}/fork", {}, "fork")[1]
+    assert [message for _, message, _ in api.warnings(fork["run_id"])] == ["fork"]

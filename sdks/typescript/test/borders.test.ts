@@ -32,6 +32,8 @@ function receive({ id, value }: { id: number; value?: unknown }): void {
   trips[id]!.arrived = { value }
 }
 
+// Each call that is looked up has failed, and an open breaker would hold up the next ones for minutes.
+const breaker = { failures_in_a_row: 0, minimum_calls: 1_000 }
 const sentBy = ({ id }: { id: number }) => ({ id, value: trips[id]!.value })
 const lose = ({ id }: { id: number }): never => assert.fail(new OutcomeUnknown(`lost ${id}`))
 const fail = (): never => assert.fail(new Permanent('undone'))
@@ -57,7 +59,7 @@ function declare(kind: string, value: z.ZodType | undefined): Paths {
   const turn = worker.workflow(`${kind}_turn`, { input, thread: 'id', run: receive })
   const takingTool = worker.tool(`${kind}_taking_tool`, { input, run: receive })
   const givingTool = worker.tool(`${kind}_giving_tool`, { ...giving, run: sentBy })
-  const foundTool = worker.tool(`${kind}_found_tool`, { ...giving, run: lose, reconcile: sentBy })
+  const foundTool = worker.tool(`${kind}_found_tool`, { ...giving, run: lose, reconcile: sentBy, breaker })
   const givingStep = step(`${kind}_giving_step`, sentBy, { output: giving.output })
   const foundStep = step(`${kind}_found_step`, lose, { output: giving.output, reconcile: sentBy })
   const undo = step(`${kind}_undo`, receive, { input: value && input })
@@ -89,12 +91,17 @@ function declare(kind: string, value: z.ZodType | undefined): Paths {
     'what the look-up of a step finds': finder(foundStep, givingStep),
     'the input of an undo': (trip) => inRun(trip, () => undone(sentBy(trip)).then(fail)),
     'the result that an undo gets': (trip) => inRun(trip, () => undoneOutput({ id: trip.id }).then(fail)),
-    ...(value && replies(input)),
+    'the input of a workflow by name': (trip) => inRun(trip, (ctx) => ctx.workflow(`${kind}_takes`, sentBy(trip))),
+    'the input of a start by name': async (trip) => {
+      const run = await client.submit({ workflow: `${kind}_takes`, input: sentBy(trip) })
+      return ended(trip, takes.handle(run))
+    },
+    ...replies('', input),
   }
 }
 
-/** The paths to a wait with this schema. */
-function replies(schema: z.ZodType<{ id: number }>): Paths {
+/** The paths to a wait with this schema, or none. */
+function replies(suffix: string, schema?: z.ZodType<{ id: number }>): Paths {
   const waiting = async (
     trip: Trip,
     wait: (ctx: Flow) => Promise<unknown>,
@@ -106,17 +113,17 @@ function replies(schema: z.ZodType<{ id: number }>): Paths {
     await reply(run)
     return run.result()
   }
-  const signal = (ctx: Flow) => ctx.signal('go', schema)
-  const ask = (ctx: Flow) => ctx.ask('which?', schema)
+  const signal = (ctx: Flow) => (schema ? ctx.signal('go', schema) : ctx.signal('go'))
+  const ask = (ctx: Flow) => (schema ? ctx.ask('which?', schema) : ctx.ask('which?'))
   const answer = async (run: Handle<unknown>, trip: Trip) => {
     const wait = await waitOf(run, 'ask')
     await client.answer(wait, wait.step, sentBy(trip))
   }
   return {
-    'a signal': (trip) => waiting(trip, signal, (run) => run.signal('go', sentBy(trip))),
-    'a signal of a workflow': (trip) =>
+    [`a signal${suffix}`]: (trip) => waiting(trip, signal, (run) => run.signal('go', sentBy(trip))),
+    [`a signal of a workflow${suffix}`]: (trip) =>
       waiting(trip, signal, (run) => inRun(trip, () => run.signal('go', sentBy(trip)))),
-    'an answer': (trip) => waiting(trip, ask, (run) => answer(run, trip)),
+    [`an answer${suffix}`]: (trip) => waiting(trip, ask, (run) => answer(run, trip)),
   }
 }
 
@@ -128,6 +135,7 @@ const KINDS: [string, fc.Arbitrary<unknown>, Paths][] = [
     anyValues,
     {
       ...declare('any', undefined),
+      ...replies(' for a wait without a schema'),
       'the arguments of a look-up': (trip) => inRun(trip, () => lookedUp(sentBy(trip))),
     },
   ],

@@ -131,8 +131,9 @@ describe('an input', { concurrency: 4 }, () => {
     assert.match(String(warning), /has a Date at input\.v/)
   })
 
-  it('gives a warning for a receiver that is known only by name, if no schema could restore it', async () => {
-    assert.deepEqual(await watch((ctx) => ctx.workflow('loose', { v: noon() })), ['string'])
+  it('gives a warning for a receiver that is known only by name', async () => {
+    const seen = await watch((ctx) => ctx.workflow('loose', { v: noon() }))
+    assert.match(String(seen), /^string,changed_value: input\.v of workflow "loose" is sent as Date, but arrives as/)
     assert.match(String(await watch((ctx) => ctx.workflow('loose', { v: berlin }))), /without its time zone/)
     const run = await client.submit({ workflow: 'loose', input: { v: new Map([['größe', berlin]]) } })
     assert.match(String(await warningsOf(client, run)), /at input\.v\.größe, which arrives without its time zone/)
@@ -172,10 +173,17 @@ it('gives a warning for a date as the answer to a question that has no schema', 
   const run = await start((ctx) => ctx.ask('when?'))
   const wait = await waitOf(run, 'ask')
   await client.answer(wait, wait.step, noon())
-  assert.match(
-    String(await warningsOf(client, run)),
-    /the answer to any\.ask\.1 has a Date at data, which arrives as a string/,
-  )
+  await run.result()
+  assert.match(String(await warningsOf(client, run)), /data of an answer is sent as Date, but arrives as plain JSON/)
+})
+
+it('gives no warning for a signal whose classes the schema of its wait rebuilds', async () => {
+  const schema = z.object({ at: z.date(), tags: z.set(z.string()), stock: z.map(z.string(), z.int()) })
+  const data = { at: noon(), tags: new Set(['a']), stock: new Map([['a', 1]]) }
+  const run = await start(async (ctx) => assert.deepEqual(await ctx.signal('go', schema), data))
+  await run.signal('go', data)
+  await run.result()
+  assert.deepEqual(await warningsOf(client, run), [])
 })
 
 describe('a signal without data', { concurrency: true }, () => {

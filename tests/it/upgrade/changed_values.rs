@@ -1,4 +1,5 @@
-//! Runs whose senders have warned that their input arrives changed. `tests/stores/make-changed` writes them.
+//! Runs whose senders have warned that their input arrives changed, or have named the classes of a signal.
+//! `tests/stores/make-changed` writes them.
 
 use serde_json::json;
 
@@ -13,6 +14,14 @@ fn a_stored_run_keeps_the_warning_of_its_sender() {
     assert_eq!(runs.as_array().unwrap().len(), 2);
     for run in runs.as_array().unwrap() {
         assert_eq!(run["warnings"], json!([warning]));
+    }
+    let runs = node.get("/runs?label=kept=signal").json();
+    assert_eq!(runs.as_array().unwrap().len(), 2);
+    for run in runs.as_array().unwrap() {
+        let id = run["run_id"].as_str().unwrap();
+        node.post(&format!("/runs/{id}/signals/go"), &json!({}));
+        let run = node.get(&format!("/runs/{id}?wait=20s")).json();
+        assert_eq!(run["status"], "completed");
     }
     node.kill();
     assert_sound(&home, "changed");

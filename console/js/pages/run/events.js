@@ -41,6 +41,7 @@ const DETAILS = {
   repeats_foreseen: ({ calls }) => calls.map(({ step }) => step).join(", "),
   earlier_turns_named: () => "so that it repeats none of their calls unnoticed",
   request_hashed: () => "so that no other request can use its idempotency key",
+  signal_classes_named: ({ classes }) => classes.map((part) => part.class).join(', '),
   value_changed: ({ message }) => message,
   people_named: ({ on_behalf_of: person, submitters = [], persons = [] }) =>
     line(person && `on behalf of ${person}`, [...submitters, ...persons].map(shownName).join(", ")),

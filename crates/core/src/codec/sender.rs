@@ -1,15 +1,17 @@
 //! Encodes an [`IdentifiedSender`] as a [`Sender`], the type that a signal carries to the node that owns its run.
 //!
-//! The real groups are followed by `alias:NAME` for each alias, by `owner:` for the owner of an embedded node, and by
-//! `changed:MESSAGE` for the sender's warning. No real group has a colon, so an older node matches no approvers to
-//! these entries.
+//! The real groups are followed by `alias:NAME` for each alias, by `owner:` for the owner of an embedded node, by
+//! `changed:MESSAGE` for the sender's warning, and by `classes:JSON` for the classes of its data. No real group has a
+//! colon, so an older node matches no approvers to these entries.
 
 use std::sync::Arc;
 
 use crate::approvers::{IdentifiedSender, Sender};
+use crate::value_classes::ValueClasses;
 
 const ALIAS: &str = "alias:";
 const CHANGED: &str = "changed:";
+const CLASSES: &str = "classes:";
 const OWNER: &str = "owner:";
 
 impl IdentifiedSender {
@@ -25,6 +27,10 @@ impl IdentifiedSender {
         if let Some(message) = self.changed_value {
             sender.groups.push(format!("{CHANGED}{message}").into());
         }
+        if let Some(classes) = self.classes {
+            let json = serde_json::json!(classes);
+            sender.groups.push(format!("{CLASSES}{json}").into());
+        }
         sender
     }
 
@@ -35,12 +41,15 @@ impl IdentifiedSender {
         let aliases = aliases.map(Arc::from).collect();
         let changed = sender.groups.iter().find_map(|it| it.strip_prefix(CHANGED));
         let changed_value = changed.map(Arc::from);
+        let classes = sender.groups.iter().find_map(|it| it.strip_prefix(CLASSES));
+        let classes = classes.and_then(ValueClasses::parse);
         sender.groups.retain(|group| !group.contains(':'));
         Self {
             sender,
             aliases,
             is_owner,
             changed_value,
+            classes,
         }
     }
 }
@@ -61,6 +70,7 @@ mod tests {
             aliases: vec!["ada@example.com".into(), "urn:7".into()],
             is_owner: true,
             changed_value: None,
+            classes: None,
         };
         let packed = identified.clone().pack();
         assert_eq!(

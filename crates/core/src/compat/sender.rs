@@ -13,6 +13,7 @@ impl Sender {
     pub fn with_marks(self, aliases: &[Arc<str>], is_owner: bool) -> Self {
         let identified = IdentifiedSender {
             changed_value: None,
+            classes: None,
             sender: self,
             aliases: aliases.to_vec(),
             is_owner,

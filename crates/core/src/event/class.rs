@@ -48,6 +48,7 @@ impl AddedEvent {
             | Self::InterruptionAllowed {}
             | Self::SignalReturned {}
             | Self::SignalNamed { .. }
+            | Self::SignalClassesNamed { .. }
             | Self::CleanUpSet {}
             | Self::RunCleaningUp {}
             | Self::BodyReturned { .. }

@@ -66,3 +66,10 @@ pub const DEFAULT_LEVELS: usize = 4;
 
 /// Entries of one request that are decided in a row and saved together, before other work has its turn.
 pub const ENTRIES_TOGETHER: usize = 64;
+
+/// The most parts of a value whose classes are compared with a schema.
+pub(crate) const VALUE_CLASSES: usize = 64;
+/// The most bytes of a request's list of such parts.
+pub(crate) const VALUE_CLASSES_BYTES: usize = 4096;
+/// The most subschemas that are visited for one such part, since references may form a circle.
+pub(crate) const VALUE_CLASSES_VISITS: usize = 128;

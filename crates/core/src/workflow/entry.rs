@@ -80,7 +80,11 @@ pub struct WorkflowEntry {
     /// The types that the function expects of the results of calls that may come to be in doubt.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub result_types: Vec<ResultType>,
-    /// Whether the results that people have assumed fit those types.
+    /// The classes in the inputs of calls by name, which give a warning where their receiver declares no type.
+    #[doc(hidden)]
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub input_classes: Vec<crate::value_classes::InputClasses>,
+    /// Whether the results that people have assumed fit their types.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub checked: Vec<CheckedResult>,
     /// How attempts of local calls have ended.

@@ -385,7 +385,7 @@ export class Client extends Administration {
     checkForkPlan(edits.plan)
     const data = { ...edits, ...guard(refuseUnknownOutcomes), on_behalf_of: onBehalfOf }
     key = keyFor('forks a run', [runId(run), data], key)
-    const changedValue = checkSent(edits.input, 'input', 'a fork')
+    const { changedValue } = checkSent(edits.input, 'input', 'a fork')
     return this.#json('POST', runPath(run, 'fork') + query({ wait: duration(wait) }), { data, key, changedValue })
   }
 
@@ -411,9 +411,8 @@ export class Client extends Administration {
     // Parsers of URLs drop these names from a path.
     const target = /^\.{0,2}$/.test(name) ? `${runPath(run, 'signals')}?name=${name}` : runPath(run, 'signals', name)
     const key = keyFor('sends a signal', [target, data], options.key) ?? randomUUID()
-    const wait = (run as Partial<OpenWait>).text === name ? (run as OpenWait) : undefined
-    const changedValue = (options as CheckedOptions)[CHANGED_VALUE] ?? checkSent(data, 'data', `signal "${name}"`, wait)
-    return this.#json('POST', target, { data, key, changedValue })
+    const remarks = (options as CheckedOptions)[CHANGED_VALUE] ?? checkSent(data, 'data', `signal "${name}"`)
+    return this.#json('POST', target, { data, key, ...remarks })
   }
 
   /** Approves the step with this address. `input` replaces the arguments of an agent's call. */
@@ -631,8 +630,8 @@ export class Client extends Administration {
     since ??= waitOf(run, step).since
     // Without `since`, the repeat of a request that has arrived could answer the step's next question.
     const repeat = typeof since === 'string'
-    const changedValue = checkSent(data, 'data', `the answer to ${step}`, waitOf(run, step))
-    return this.#json('POST', runPath(run, 'steps', step, verb) + query({ since }), { data, repeat, changedValue })
+    const remarks = checkSent(data, 'data', `the answer to ${step}`)
+    return this.#json('POST', runPath(run, 'steps', step, verb) + query({ since }), { data, repeat, ...remarks })
   }
 
   #start<D extends Pick<Submission, 'labels' | 'input' | 'workflow'>>(
@@ -642,9 +641,9 @@ export class Client extends Administration {
   ): Promise<Run> {
     key = keyFor('starts a run', [target, data], key)
     const seed = seedOf({ ...data, target, at: undefined }, key)
-    const changedValue = checkSent(data.input, 'input', data.workflow ? `workflow "${data.workflow}"` : 'a plan')
+    const remarks = checkSent(data.input, 'input', data.workflow ? `workflow "${data.workflow}"` : 'a plan')
     const send = (labels?: Submission['labels']) =>
-      this.#json<Run>('POST', target, { data: { ...data, labels }, key, seed, changedValue })
+      this.#json<Run>('POST', target, { data: { ...data, labels }, key, seed, ...remarks })
     return start(this.#transport, send, data.labels, key)
   }
 

@@ -80,6 +80,8 @@ export interface Request {
   read(output: unknown): unknown
   /** The schema of its result, if a person may have to give that. */
   assumedType?: z.ZodType
+  /** The JSON of the parts of its input that are not plain JSON, if only the node has its receiver's schema. */
+  inputClasses?: string
   body?: Body
   origin?: Origin
 }

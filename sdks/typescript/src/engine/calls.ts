@@ -95,6 +95,10 @@ export class Calls {
     if (!item && this.#rules) this.attempt.remember('rules', this.#rules)
     if (!item && origin) noteOrigin(this.attempt, id, origin)
     if (item?.seq === undefined) this.attempt.assumptions.nameType(request)
+    if (!item && request.inputClasses && this.attempt.hasDrops) {
+      const json = `{"target":${JSON.stringify(request.target)},"classes":${request.inputClasses}}`
+      this.attempt.outbox.push({ list: 'input_classes', json })
+    }
     const parameters = item ? undefined : request.parameters?.()
     if (parameters) this.attempt.remember(`parameters:${id}`, parameters)
     if (request.mustBeAwaited) scope.waits.push(call)

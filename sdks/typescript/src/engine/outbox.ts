@@ -9,6 +9,7 @@ const MOST_UNRECORDED = 1_000
 const LISTS = [
   'warnings',
   'result_types',
+  'input_classes',
   'checked',
   'results',
   'values',

@@ -15,7 +15,7 @@ export function putBack(attempt: Attempt, pieces: Piece[]): void {
 /** Puts a failure in the place of a piece that the node refuses. Returns whether there is one. */
 export function replaceRefused(attempt: Attempt, piece: Piece, reason: string, replay: () => void): boolean {
   if (piece.list === 'calls') attempt.calls.refuse(piece.call, `cannot send the call: ${reason}`)
-  else if (piece.list === 'warnings' || piece.list === 'result_types' || piece.list === 'checked') return true
+  else if (['warnings', 'result_types', 'input_classes', 'checked'].includes(piece.list)) return true
   else if (piece.list === 'results' && piece.changes) {
     // The step has had its effect, and must not fail for its changes.
     const json = piece.json.replace(`,"changes":${piece.changes}`, '')

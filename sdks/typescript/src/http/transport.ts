@@ -24,6 +24,8 @@ export interface Call {
   seed?: string
   /** The warning for the run that gets the value in `data`, if that arrives changed. */
   changedValue?: string
+  /** The JSON of the parts of that value which are not plain JSON. */
+  classes?: string
   /** Whether a repeat is always safe. Otherwise it is if the request only reads, has a key, or has had no effect. */
   repeat?: boolean
   signal?: AbortSignal
@@ -57,6 +59,7 @@ export class Transport {
     if (starter) headers['crane-started-by'] = starter
     if (call.seed) headers['crane-reference-seed'] = call.seed
     if (call.changedValue) headers['crane-changed-value'] = headerText(call.changedValue)
+    if (call.classes) headers['crane-value-classes'] = encodeURIComponent(call.classes)
     const request = { method, path, body: yaml ?? encode(data, 'request'), headers, signal, timeoutMs }
     let giveUp: number | undefined
     const task = this.#caller()

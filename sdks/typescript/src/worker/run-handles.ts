@@ -61,9 +61,9 @@ export class Handle<O> {
   /** Sends the signal that `ctx.signal(name)` waits for. Signals with the same `key` count once. */
   signal(name: string, data?: unknown, options?: { key?: string }): Promise<RunSummary> {
     const key = options?.key
-    const changedValue = checkSent(data, 'data', `signal "${name}"`)
+    const remarks = checkSent(data, 'data', `signal "${name}"`)
     const send = (inStep?: RequestAttempt) => {
-      const checked: CheckedOptions = { key: key ?? inStep?.key, [CHANGED_VALUE]: changedValue }
+      const checked: CheckedOptions = { key: key ?? inStep?.key, [CHANGED_VALUE]: remarks }
       return this.#client.signal(this, name, inStep ? inStep.input.data : data, checked)
     }
     return this.#request('signal', { name, data, key }, send)

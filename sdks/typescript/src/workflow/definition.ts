@@ -12,6 +12,7 @@ import { KINDS, ReplayWarning, type WarningKind } from '../engine/warnings.js'
 import { CraneError, Permanent } from '../errors.js'
 import { installAtImport, warnOfSkipped } from '../patches/install.js'
 import type { Receiver } from '../serialization/borders.js'
+import { markRebuilt } from '../serialization/classes.js'
 import { loadClasses, preloadClasses } from '../serialization/langchain.js'
 import { type Delay, type Duration, duration, milliseconds, type Priority } from '../serialization/values.js'
 import { detached } from '../support/detached.js'
@@ -176,7 +177,9 @@ export function defineWorkflow(name: string, settings: Settings): Definition {
   if (match !== 'conversation' && match !== 'clock' && match !== 'exact') {
     throw new TypeError(`invalid match "${match}" of workflow "${name}"; use 'conversation', 'clock' or 'exact'`)
   }
-  const schema = input instanceof z.core.$ZodType && z.toJSONSchema(input, { io: 'input', unrepresentable: 'any' })
+  const schema =
+    input instanceof z.core.$ZodType &&
+    z.toJSONSchema(input, { io: 'input', unrepresentable: 'any', override: markRebuilt })
   if (!schema || (schema.type && schema.type !== 'object')) {
     throw new CraneError(`invalid input schema of workflow "${name}"; use z.object({ ... }) of zod 4`)
   }

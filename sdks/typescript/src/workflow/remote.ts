@@ -13,6 +13,8 @@ import { undoOf } from '../engine/undos.js'
 import { checkFields } from '../engine/unseen-defaults.js'
 import { misused } from '../engine/warnings.js'
 import { Permanent } from '../errors.js'
+import { classesOf } from '../serialization/classes.js'
+import { outside } from '../support/context.js'
 
 /** A model gets its input as text, so nothing in that could come back. */
 const MODELS = ['llm', 'agent']
@@ -26,9 +28,7 @@ export function remote(target: Target, input: unknown = {}, options: CallOptions
   options = withOptions({}, options)
   checkApprovers(options, place)
   const json = encodeInput(input, place)
-  if (kind !== 'tool' || !MODELS.includes(name)) {
-    void warnIfChanged(input, { name: 'input', what: place, receiver: target.receiver ?? 'unknown' })
-  }
+  const inputClasses = checkValue(target, input, place)
   const { approve } = options
   const { sent: undo, checkOutput } = undoOf(options, input, [input], place) ?? {}
   checkInterruptible(options.interruptible, place)
@@ -63,8 +63,16 @@ export function remote(target: Target, input: unknown = {}, options: CallOptions
     newOption: needed,
     // A caller that gives the tool's name and a schema does not know whether the tool has `reconcile`.
     assumedType: kind === 'tool' && (target.reconciles || target.isChecked) ? target.output : undefined,
+    inputClasses,
     read: readerOf(target, place, checkOutput),
   }
+}
+
+/** Warns if an input arrives changed. Returns its classes if that depends on a schema which only the node has. */
+function checkValue({ kind, name, receiver }: Target, input: unknown, what: string): string | undefined {
+  if (kind === 'tool' && MODELS.includes(name)) return undefined
+  void warnIfChanged(input, { name: 'input', what, receiver: receiver ?? 'unknown' })
+  return receiver || kind === 'plan' ? undefined : outside(() => classesOf(input))
 }
 
 function readerOf(

@@ -10,6 +10,7 @@ import { reader } from '../engine/recorded-outputs.js'
 import type { Scope } from '../engine/scope.js'
 import { SIGNAL } from '../engine/signals.js'
 import { warn } from '../engine/warnings.js'
+import { markRebuilt } from '../serialization/classes.js'
 import { encode } from '../serialization/encode.js'
 import type { FileValue } from '../serialization/file-values.js'
 import { type Approvers, type Duration, duration, milliseconds } from '../serialization/values.js'
@@ -93,7 +94,8 @@ export function question(
   }
   const wait = {
     [kind]: text,
-    schema: schema && (kind === 'signal' && schema._zod.def.type === 'null' ? NO_DATA : jsonSchema(schema)),
+    schema:
+      schema && (kind === 'signal' && schema._zod.def.type === 'null' ? NO_DATA : jsonSchema(schema, markRebuilt)),
     default: fallback && (options.default ?? null),
     approvers,
   }
@@ -174,13 +176,14 @@ function whenChecked(call: Call, check: Promise<unknown>, onUnfit: (error: Error
 }
 
 /** What a person, a service or a model must send for a schema. */
-export function jsonSchema(schema: z.ZodType): object {
+export function jsonSchema(schema: z.ZodType, mark?: typeof markRebuilt): object {
   if (!(schema instanceof z.core.$ZodType)) throw new TypeError('invalid schema; use one of zod 4, such as z.string()')
   const json = z.toJSONSchema(schema, {
     io: 'input',
     unrepresentable: 'any',
     override({ zodSchema, jsonSchema }) {
       if (zodSchema._zod.def.type === 'date') Object.assign(jsonSchema, { type: 'string', format: 'date-time' })
+      mark?.({ zodSchema, jsonSchema })
     },
   })
   return { ...json, $schema: undefined }

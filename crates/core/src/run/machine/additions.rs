@@ -52,6 +52,7 @@ impl Run {
             | AddedEvent::RewindCleared {}
             | AddedEvent::RequestHashed { .. }
             | AddedEvent::SignalNamed { .. }
+            | AddedEvent::SignalClassesNamed { .. }
             | AddedEvent::PeopleNamed(_) => step.is_none(),
         };
         fits && self.accepted.is_some() && !self.status().is_ended()
@@ -105,6 +106,7 @@ impl Run {
                 none => *none = Some(Box::new(people)),
             },
             AddedEvent::SignalNamed { name } => self.fold_signal_named(&name, record.seq),
+            AddedEvent::SignalClassesNamed { classes } => self.facts.signals.name_classes(classes),
             AddedEvent::ValueChanged { message } => {
                 self.fold_value_changed(step, &message, record.seq)
             }

@@ -4,14 +4,15 @@
 //! that needs no step. For an input or a signal, it is written together with the value.
 
 use crate::approvers::IdentifiedSender;
-use crate::event::AddedEvent;
+use crate::event::{AddedEvent, Event};
 use crate::ids::{Address, Seq, StepIndex};
 use crate::run::machine::context::Context;
 use crate::run::{Rejected, Run, Signal};
+use crate::value_classes::InputClasses;
 use crate::warning::{Warning, WarningKind};
 
 impl Run {
-    /// Takes a signal, and its sender's warning unless the signal is refused or repeated.
+    /// Takes a signal, and what its sender says of the data unless the signal is refused or repeated.
     pub(super) fn signal_with_warning(
         &self,
         cx: &mut Context<'_>,
@@ -21,6 +22,11 @@ impl Run {
         signal.sender = identified.sender;
         let before = cx.decision.events.len();
         self.route_signal(cx, signal)?;
+        let mut added = cx.decision.events[before..].iter();
+        let is_received = added.any(|fact| matches!(fact.event, Event::SignalReceived { .. }));
+        if let Some(classes) = identified.classes.filter(|_| is_received) {
+            cx.note(AddedEvent::SignalClassesNamed { classes });
+        }
         if cx.decision.events.len() > before
             && let Some(event) =
                 self.value_changed(StepIndex(0), identified.changed_value.as_deref())
@@ -30,6 +36,15 @@ impl Run {
             cx.decision.events[before..].rotate_right(1);
         }
         Ok(())
+    }
+
+    /// The warning for a call by name whose receiver gives a class in its input no type. A tool of the node wants JSON.
+    pub(in crate::run) fn input_left_plain(&self, input: &InputClasses) -> Option<Warning> {
+        let catalog = self.live.catalog.get()?;
+        let spec = catalog.spec(&input.target)?;
+        let is_code = spec.workflow.is_some() || catalog.delivery_since(&input.target).is_some();
+        let message = input.classes.left_plain_by(spec).filter(|_| is_code)?;
+        Some(Warning::new(WarningKind::ChangedValue, &message))
     }
 
     /// Takes a worker's warning about the result of a step.

@@ -17,7 +17,7 @@ use serde_json::{Value, json};
 
 use super::names;
 use super::signals::Given;
-use crate::event::{Event, Record, WaitKind};
+use crate::event::{Event, Fact, Record, WaitKind};
 use crate::ids::{Address, StepIndex};
 use crate::json::Json;
 use crate::limits::{self};
@@ -27,6 +27,8 @@ use crate::run::machine::context::Context;
 use crate::run::{LinkPlace, Rejected, Run, Signal, SignalKind, SignalTo, StepState, StepStatus};
 use crate::time::Timestamp;
 use crate::tool::{ErrorKind, ToolError};
+use crate::value_classes::ValueClasses;
+use crate::warning::WarningKind;
 use crate::workflow::signal_name;
 
 /// No more waits than this are named in a refusal: a loop may have thousands.
@@ -152,6 +154,7 @@ impl Run {
             at: record.at,
             seq: record.seq,
             unfit_for: Vec::new(),
+            classes: ValueClasses::default(),
         };
         let kept_under = names::key_of_received(name);
         self.facts.signals.receive(&kept_under, step, given, key);
@@ -202,6 +205,9 @@ impl Run {
         if self.pass_unfit(cx, step, wait, given) {
             return;
         }
+        cx.decision
+            .events
+            .extend(self.left_plain(step, wait, given));
         let Given { data, by, at, .. } = given;
         // Anything but an explicit yes rejects an approval. Any other wait has the signal's data as its output.
         let fact = match &wait.on {
@@ -231,6 +237,19 @@ impl Run {
             }
         };
         cx.note(fact.by(by.clone()));
+    }
+
+    /// The warning for a function whose wait gives a class in the signal no type. A plan has only JSON anyway.
+    fn left_plain(&self, step: StepIndex, wait: &Wait, given: &Given) -> Option<Fact> {
+        self.record(self.parent_of(step)?)?;
+        let what = match wait.on {
+            WaitFor::Signal(_) => format!("the signal \"{}\"", self.awaited_name(step)?),
+            WaitFor::Answer(_) => "an answer".to_owned(),
+            WaitFor::Approval(_) | WaitFor::Duration(_) | WaitFor::Time(_) => return None,
+        };
+        let schema = wait.schema.as_ref();
+        let message = given.classes.left_plain(schema, "data", &what)?;
+        self.warning(step, WarningKind::ChangedValue, &message)
     }
 
     /// The event that completes a wait which lasted until the time `until`.

@@ -17,6 +17,7 @@ use crate::json::Json;
 use crate::payload::PayloadHash;
 use crate::run::state::storage::Unused;
 use crate::time::Timestamp;
+use crate::value_classes::ValueClasses;
 
 /// Identifies a wait in the plan by its list of steps and its position there. A loop or a workflow can make many steps
 /// from one such wait, and all of them have the same schema.
@@ -37,6 +38,8 @@ pub(in crate::run) struct Given {
     /// The waits that skipped it because it did not fit their schema. Each checks it once, however often the wait
     /// begins.
     pub(in crate::run) unfit_for: Vec<PlannedWait>,
+    /// The classes that its data had.
+    pub(in crate::run) classes: ValueClasses,
 }
 
 /// The answer that ended a wait.
@@ -197,6 +200,15 @@ impl Signals {
         match step {
             Some(step) => _ = self.direct.insert(step, given),
             None => self.kept.entry(name.clone()).or_default().push_back(given),
+        }
+    }
+
+    /// Folds `signal_classes_named`, which is about the latest signal.
+    pub(in crate::run) fn name_classes(&mut self, classes: ValueClasses) {
+        let kept = self.kept.values_mut().filter_map(VecDeque::back_mut);
+        let untaken = kept.chain(self.direct.values_mut());
+        if let Some(latest) = untaken.max_by_key(|given| given.seq) {
+            latest.classes = classes;
         }
     }
 

@@ -204,10 +204,12 @@ impl<'l> Deciding<'_, 'l> {
         }
     }
 
-    /// Records the warnings that the SDK gives.
+    /// Records the warnings that the SDK gives, and those that follow from the classes that it names.
     fn take_warnings(&mut self, entry: &WorkflowEntry) -> Result<(), CutShort> {
         let given = entry.warnings.iter();
-        let given = Vec::from_iter(given.filter(|it| !self.run.overlooks_join(it)).cloned());
+        let mut given = Vec::from_iter(given.filter(|it| !self.run.overlooks_join(it)).cloned());
+        let inputs = entry.input_classes.iter();
+        given.extend(inputs.filter_map(|input| self.run.input_left_plain(input)));
         let warnings = self.run.warnings_of(self.reply.code, &given, Some(entry.n));
         warnings.map_or(Ok(()), |warnings| self.apply(warnings))
     }

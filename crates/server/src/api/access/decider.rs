@@ -43,17 +43,22 @@ impl Decider {
 
     /// The caller's groups and identity, in the form that is sent to the run.
     pub(in crate::api) fn sender(&self) -> Sender {
-        self.sender_with(None)
+        self.sender_with(None, None)
     }
 
-    /// The same for a caller who may have found that its data arrives changed.
-    pub(in crate::api) fn sender_with(&self, changed_value: Option<std::sync::Arc<str>>) -> Sender {
+    /// The same for a caller who may have found that its data arrives changed, or named its classes.
+    pub(in crate::api) fn sender_with(
+        &self,
+        changed_value: Option<std::sync::Arc<str>>,
+        classes: Option<crane_core::value_classes::ValueClasses>,
+    ) -> Sender {
         let sender = Sender {
             groups: self.groups().to_vec(),
             ..Sender::default()
         };
         let identified = IdentifiedSender {
             changed_value,
+            classes,
             sender,
             aliases: self.caller.aliases().to_vec(),
             is_owner: self.caller.is_owner(),

@@ -2,6 +2,9 @@
 
 from .._engine import borders
 from .._engine.warnings import log
+from .._http.transport import Remarks
+from .._serialization.classes import classes_of
+from .._serialization.values import encode
 from .._support import frames
 from .._support.redaction import hidden
 
@@ -24,11 +27,18 @@ def reported(change: str | None) -> str | None:
     return message
 
 
-def of_data(what: str, data: object) -> str | None:
-    """The message for the data of a signal or an answer, whose type only the run knows."""
-    return reported(borders.change(what, ("data",), data, borders.UNKNOWN))
+def of_data(what: str, data: object) -> Remarks:
+    """The remarks on the data of a signal or an answer, whose type only the run knows."""
+    return _remarks(what, "data", data)
 
 
-def of_input(input: object) -> str | None:
-    """The message for a run that is started by a name or a plan."""
-    return reported(borders.change("the run", ("input",), input, borders.UNKNOWN))
+def of_input(input: object) -> Remarks:
+    """The remarks on the input of a run that is started by a name or a plan."""
+    return _remarks("the run", "input", input)
+
+
+def _remarks(what: str, root: str, value: object) -> Remarks:
+    if change := borders.change(what, (root,), value, borders.UNKNOWN):
+        return Remarks(reported(change))
+    classes = classes_of(value)
+    return Remarks(None, encode(classes).decode() if classes else None)

@@ -330,7 +330,9 @@ class Client(Administration):
             plan, from_, input=input, labels=labels, **guard, **present(priority=priority, on_behalf_of=on_behalf_of)
         )
         key = key_for("forks a run", [_id(run), json.loads(body)], key)
-        return Run.model_validate(await self._json("POST", _path(run, "fork") + query, body, key))
+        remarks = changed_values.of_input(input)
+        fork, _ = await self._transport.request("POST", _path(run, "fork") + query, body, key=key, remarks=remarks)
+        return Run.model_validate_json(fork)
 
     async def preview_fork(
         self,
@@ -375,8 +377,8 @@ class Client(Administration):
         """Sends a signal, with `{}` unless `data` is given. Signals with the same `key` count once."""
         body = encode({} if data is None else data)
         key = key_for("sends a signal", [_id(run), name, data], key)
-        target, change = signal_path(_id(run), name), changed_values.of_data(f'the signal "{name}"', data)
-        summary, _ = await self._transport.request("POST", target, body, key=key or uuid.uuid4().hex, change=change)
+        target, remarks = signal_path(_id(run), name), changed_values.of_data(f'the signal "{name}"', data)
+        summary, _ = await self._transport.request("POST", target, body, key=key or uuid.uuid4().hex, remarks=remarks)
         return RunSummary.model_validate_json(summary)
 
     async def approve(
@@ -616,11 +618,11 @@ class Client(Administration):
     async def _start(self, target: str, members: dict[str, Any], key: str | None) -> Run:
         key = key_for("starts a run", [target, members], key)
         seed = starter.seed(target.encode() + encode(members | {"at": None}), key) if starter.running_task() else None
-        change = changed_values.of_input(members.get("input"))
+        remarks = changed_values.of_input(members.get("input"))
 
         async def send(labels: Mapping[str, str] | None) -> Any:
             body = encode(members | present(labels=labels))
-            run, _ = await self._transport.request("POST", target, body, key=key, seed=seed, change=change)
+            run, _ = await self._transport.request("POST", target, body, key=key, seed=seed, remarks=remarks)
             return json.loads(run)
 
         return Run.model_validate(await starter.start(self._transport, send, members.get("labels"), key, bool(key)))
@@ -654,9 +656,9 @@ class Client(Administration):
         query = _query(None, since=since.isoformat() if isinstance(since, datetime) else since)
         # Without `since`, the repeat of a request that has arrived could answer the step's next question.
         repeat = "auto" if since is None else "always"
-        change = changed_values.of_data(f"the answer to {step}", data)
+        remarks = changed_values.of_data(f"the answer to {step}", data)
         body, _ = await self._transport.request(
-            "POST", _path(run, "steps", step, verb) + query, encode(data), repeat=repeat, change=change
+            "POST", _path(run, "steps", step, verb) + query, encode(data), repeat=repeat, remarks=remarks
         )
         return RunSummary.model_validate_json(body)
 
@@ -668,7 +670,6 @@ class Client(Administration):
 def _edits(plan: Plan | None, from_: object, **others: object) -> bytes:
     if isinstance(plan, str | os.PathLike):
         raise TypeError("cannot fork with a plan in YAML; pass steps or a dictionary, or use `crane runs fork --plan`")
-    changed_values.of_input(others.get("input"))
     return encode({"plan": document(plan), "from": from_, **others})
 
 

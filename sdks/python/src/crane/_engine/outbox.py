@@ -67,9 +67,9 @@ class Entry:
 
 
 class TypeReports:
-    """What the node has yet to learn for the check of assumed results."""
+    """What the node has yet to learn for its checks of assumed results, and of the inputs of calls by name."""
 
-    __slots__ = ("checked", "named", "unsent")
+    __slots__ = ("checked", "classes", "named", "unsent")
 
     def __init__(self) -> None:
         self.unsent: list[bytes] = []
@@ -77,6 +77,8 @@ class TypeReports:
         self.named: set[str] = set()
         """The targets whose types are or were unsent."""
         self.checked: list[bytes] = []
+        self.classes: dict[bytes, None] = {}
+        """The member `input_classes`."""
 
 
 class Outbox:
@@ -150,7 +152,7 @@ class Outbox:
             return self._take_any(is_reading, overdue)
         if len(calls) != 1 or len(results) > 1:
             return self._take_any(is_reading, overdue)
-        if self.types.unsent or self.types.checked:
+        if self.types.unsent or self.types.checked or self.types.classes:
             return self._take_any(is_reading, overdue)
         # The usual entry has one call, the result before it, and nothing for the guard.
         (call,) = calls
@@ -203,6 +205,9 @@ class Outbox:
         if self.types.unsent:
             parts.append(b'"result_types":[%b]' % b",".join(self.types.unsent))
             self.types.unsent = []
+        if self.types.classes:
+            parts.append(b'"input_classes":[%b]' % b",".join(self.types.classes))
+            self.types.classes = {}
         if self.types.checked:
             parts.append(b'"checked":[%b]' % b",".join(self.types.checked))
             self.types.checked = []

@@ -4,7 +4,7 @@ import math
 import time
 from collections.abc import AsyncGenerator, Callable, Iterable, Mapping
 from contextlib import suppress
-from typing import Literal
+from typing import Literal, NamedTuple
 from urllib.parse import quote
 
 from .._errors import ApiError, Error, StaleToken, Unreachable, is_retryable
@@ -27,6 +27,15 @@ _REFUSED_SECONDS = 600.0
 
 Repeat = Literal["auto", "always"]
 """When a failed request is sent again. "auto": if it only reads, has a key, or has had no effect."""
+
+
+class Remarks(NamedTuple):
+    """What a sender says of the value in a request. Either may become a warning of the run that gets it."""
+
+    change: str | None
+    """How it arrives changed."""
+    classes: str | None = None
+    """The JSON of its parts that are not plain JSON."""
 
 
 class Transport:
@@ -88,15 +97,13 @@ class Transport:
         deadline: float = math.inf,
         content_type: str = "application/json",
         repeat: Repeat = "auto",
-        change: str | None = None,
+        remarks: Remarks | None = None,
     ) -> tuple[bytes, dict[str, str]]:
-        """Returns body and headers of a successful response. Repeats only what cannot take effect twice.
-
-        `change` says how the value in the body arrives changed, and becomes a warning of its run.
-        """
+        """Returns body and headers of a successful response. Repeats only what cannot take effect twice."""
         headers = {"Content-Type": content_type} | ({} if key is None else {"Idempotency-Key": key})
-        if change:
-            headers["Crane-Changed-Value"] = quote(change, safe="", errors="replace")
+        for name, text in zip(("Crane-Changed-Value", "Crane-Value-Classes"), remarks or (), strict=False):
+            if text:
+                headers[name] = quote(text, safe="", errors="replace")
         if method == "POST" and (starter := caller()) and starter.run_id:
             # A run that the request starts excludes the same people from its approvals as this one.
             headers["Crane-Started-By"] = starter.run_id
@@ -139,13 +146,13 @@ class Transport:
         *,
         key: str | None = None,
         seed: str | None = None,
-        change: str | None = None,
+        remarks: Remarks | None = None,
     ) -> bytes | None:
         """Like `request`, for a path with a parameter that older nodes refuse. `None` if this one does."""
         if time.monotonic() < self._refused.get((method, parameter), -math.inf):
             return None
         try:
-            return (await self.request(method, path, body, key=key, seed=seed, change=change))[0]
+            return (await self.request(method, path, body, key=key, seed=seed, remarks=remarks))[0]
         except ApiError as error:
             if (error.status, error.details.get("parameter")) != (400, parameter):
                 raise

@@ -22,7 +22,7 @@ from .._engine.recorded_outputs import Returns
 from .._engine.scope import running_scope
 from .._errors import ApiError
 from .._http.endpoint import path, signal_path
-from .._http.transport import Transport
+from .._http.transport import Remarks, Transport
 from .._serialization.values import Duration, encode, present
 from .._support.blocking import finish, iterate
 from .._workflow.sync_flow import STARTABLE
@@ -84,10 +84,10 @@ class RunHandle(Generic[R]):
 
     async def signal(self, name: str, data: object = None, *, key: str | None = None) -> None:
         """Sends a signal, with `{}` unless `data` is given. Signals with the same `key` count once."""
-        change = changed_values.of_data(f'the signal "{name}"', data)
+        remarks = changed_values.of_data(f'the signal "{name}"', data)
 
         async def send(data: object, key: str | None) -> None:
-            await _signal((await self._launch.destination_async()).asynchronous, self.run_id, name, data, key, change)
+            await _signal((await self._launch.destination_async()).asynchronous, self.run_id, name, data, key, remarks)
 
         if scope := recorded_requests.recording():
             input, sent = present(run=self.run_id, name=name, data=data, key=key), from_json(encode(data))
@@ -151,10 +151,10 @@ class SyncRunHandle(Generic[R]):
 
     def signal(self, name: str, data: object = None, *, key: str | None = None) -> None:
         """Sends a signal, with `{}` unless `data` is given. Signals with the same `key` count once."""
-        change = changed_values.of_data(f'the signal "{name}"', data)
+        remarks = changed_values.of_data(f'the signal "{name}"', data)
 
         def send(data: object, key: str | None) -> None:
-            finish(_signal(self._launch.destination().blocking, self.run_id, name, data, key, change))
+            finish(_signal(self._launch.destination().blocking, self.run_id, name, data, key, remarks))
 
         if scope := recorded_requests.recording():
             input, sent = present(run=self.run_id, name=name, data=data, key=key), from_json(encode(data))
@@ -236,8 +236,8 @@ async def _get(transport: Transport, run_id: str) -> "crane.Run":
 
 
 async def _signal(
-    transport: Transport, run_id: str, name: str, data: object, key: str | None, change: str | None
+    transport: Transport, run_id: str, name: str, data: object, key: str | None, remarks: Remarks
 ) -> None:
     body = encode({} if data is None else data)
     key = transaction_requests.key_for("sends a signal", [run_id, name, data], key)
-    await transport.request("POST", signal_path(run_id, name), body, key=key or uuid.uuid4().hex, change=change)
+    await transport.request("POST", signal_path(run_id, name), body, key=key or uuid.uuid4().hex, remarks=remarks)

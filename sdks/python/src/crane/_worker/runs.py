@@ -27,7 +27,7 @@ from .._engine.tries import current_try
 from .._errors import ApiError, Error
 from .._http.endpoint import path
 from .._http.transfers import by_content
-from .._http.transport import Transport
+from .._http.transport import Remarks, Transport
 from .._protocol import replay_worker
 from .._serialization.values import duration, encode, present, start_time
 from .._support.blocking import finish
@@ -260,7 +260,7 @@ class Launch:
 
         async def send(labels: Mapping[str, str] | None) -> Any:
             body = self._body(input.data, group, labels)
-            headers: dict[str, Any] = {"key": sent, "seed": seed, "change": input.change}
+            headers: dict[str, Any] = {"key": sent, "seed": seed, "remarks": Remarks(input.change)}
             summary = await transport.request_if_known("view", "POST", short, body, **headers)
             return from_json(summary or (await transport.request("POST", f"/runs{query}", body, **headers))[0])
 

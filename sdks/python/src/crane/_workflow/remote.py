@@ -15,6 +15,7 @@ from .._engine.recorded_outputs import typed
 from .._engine.scope import Scope
 from .._engine.warnings import misused
 from .._protocol.tool_context import Context
+from .._serialization.classes import classes_of
 from .._serialization.values import encode
 
 if TYPE_CHECKING:
@@ -96,5 +97,15 @@ def named(
     call = Call(scope, form, identity, members, typed(form.what, output))
     # A model reads its input as text.
     if target not in ("llm", "agent"):
-        calls.warn_of_change(scope, borders.change(form.what, ("input",), input, borders.UNKNOWN))
+        _check_value(scope, kind, form, input)
     return calls.check_input(call, written)
+
+
+def _check_value(scope: Scope, kind: Kind, form: Form, input: object) -> None:
+    """Warns of what no type could restore, and leaves the rest to the node, which has the receiver's schema."""
+    attempt = scope.attempt
+    if change := borders.change(form.what, ("input",), input, borders.UNKNOWN):
+        calls.warn_of_change(scope, change)
+    elif attempt.has_drops and kind != "plan" and (classes := classes_of(input)):
+        with attempt.host.lock:
+            attempt.outbox.types.classes[encode({"target": form.target, "classes": classes})] = None

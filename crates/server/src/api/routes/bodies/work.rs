@@ -117,7 +117,11 @@ pub(super) struct DescribedEntry {
     /// for them.
     #[schema(required = false)]
     result_types: Vec<ResultType>,
-    /// Whether the assumed results in the record fit those types.
+    /// For each new call by name whose input is not plain JSON: its `target`, and the `classes` as in the header
+    /// `Crane-Value-Classes`.
+    #[schema(required = false)]
+    input_classes: Vec<serde_json::Value>,
+    /// Whether the assumed results in the record fit their types.
     #[schema(required = false)]
     checked: Vec<CheckedResult>,
     /// Local calls whose own code has read its `reference` since the last entry. Send it only if the task accepts

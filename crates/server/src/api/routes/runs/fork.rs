@@ -13,6 +13,7 @@ use crane_core::replay::Options;
 use crane_router::RouteError;
 use utoipa::ToSchema;
 
+use super::changed_value;
 use super::people::Askers;
 use super::submit::{respond, wait};
 use crate::api::http::answer::{self, Named};
@@ -47,6 +48,8 @@ enum RunOrForkPreview {
             description = "The run whose code makes this request. `not_submitter` excludes its people in the new run too"),
         ("Idempotency-Key" = Option<String>, Header, min_length = 1, max_length = 255, pattern = r"^[!-~]+$",
             description = "A key of your choice. The same request with the same key returns the same run"),
+        ("Crane-Changed-Value" = Option<String>, Header,
+            description = "Gives the run the warning `changed_value` with this percent-encoded message, of which 2 KiB are kept. A repeated request may differ in it, and adds no warning"),
     ),
     request_body(content = Option<ForkRequest>, content_type = "application/json"),
     responses(
@@ -71,6 +74,7 @@ pub(super) async fn post_fork(
     );
     let key = key::read(request.headers(), key::IDEMPOTENCY)?;
     let trace = trace::caller_span(request.headers());
+    let changed_value = changed_value::read(&api, request.headers()).await?;
     let (askers, edits) = Askers::read(&api, request).await?;
     let mut request = submit::Request {
         key,
@@ -91,6 +95,9 @@ pub(super) async fn post_fork(
         return answer::json(StatusCode::OK, &shown);
     }
     askers.add_to(&mut request, &api, None).await?;
+    if changed_value.is_some() {
+        request.terms.get_or_insert_default().changed_value = changed_value;
+    }
     let accepted = api
         .node
         .router()

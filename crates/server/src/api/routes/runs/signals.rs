@@ -46,6 +46,8 @@ use crate::token::role::Role;
             description = "The same for services that send webhooks"),
         ("Crane-Changed-Value" = Option<String>, Header,
             description = "Gives the run the warning `changed_value` with this percent-encoded message, of which 2 KiB are kept. A repeated request may differ in it, and adds no warning"),
+        ("Crane-Value-Classes" = Option<String>, Header,
+            description = "The parts of the value that were not plain JSON, as a percent-encoded JSON list of up to 4 KiB with the `path` and the `class` of each. The run gets the warning `changed_value` if the receiver declares no type for one. A repeated request may differ in it"),
     ),
     request_body(content = Option<Value>, content_type = "application/json",
         description = "The data; without a body `{}`"),
@@ -77,6 +79,8 @@ pub(super) async fn post_signal(
             description = "The same for services that send webhooks"),
         ("Crane-Changed-Value" = Option<String>, Header,
             description = "Gives the run the warning `changed_value` with this percent-encoded message, of which 2 KiB are kept. A repeated request may differ in it, and adds no warning"),
+        ("Crane-Value-Classes" = Option<String>, Header,
+            description = "The parts of the value that were not plain JSON, as a percent-encoded JSON list of up to 4 KiB with the `path` and the `class` of each. The run gets the warning `changed_value` if the receiver declares no type for one. A repeated request may differ in it"),
     ),
     request_body(content = Option<Value>, content_type = "application/json",
         description = "The data; without a body `{}`"),
@@ -105,6 +109,7 @@ async fn send_named(
     let caller = &decider.caller;
     let key = signal_key(request.headers(), &name)?;
     let changed_value = changed_value::read(api, request.headers()).await?;
+    let classes = changed_value::classes(api, request.headers()).await?;
     let data = data(api, request).await?;
     let signal = Signal {
         to: SignalTo::Name(name.into()),
@@ -112,7 +117,7 @@ async fn send_named(
         by: caller.name.clone(),
         key,
         kind: kind(caller),
-        sender: decider.sender_with(changed_value),
+        sender: decider.sender_with(changed_value, classes),
     };
     send(api, caller, run, signal, StatusCode::ACCEPTED).await
 }
@@ -184,6 +189,8 @@ pub(super) async fn post_reject(
             description = "The `since` of the wait: if the step has asked again, the response is a conflict"),
         ("Crane-Changed-Value" = Option<String>, Header,
             description = "Gives the run the warning `changed_value` with this percent-encoded message, of which 2 KiB are kept. A repeated request may differ in it, and adds no warning"),
+        ("Crane-Value-Classes" = Option<String>, Header,
+            description = "The parts of the value that were not plain JSON, as a percent-encoded JSON list of up to 4 KiB with the `path` and the `class` of each. The run gets the warning `changed_value` if the receiver declares no type for one. A repeated request may differ in it"),
     ),
     request_body(content = Option<Value>, content_type = "application/json",
         description = "The answer; without a body `{}`"),
@@ -200,13 +207,14 @@ pub(super) async fn post_answer(
 ) -> Result<Response, ApiError> {
     let (caller, scope) = (&decider.caller, decider.scope.as_ref());
     let changed_value = changed_value::read(&api, request.headers()).await?;
+    let classes = changed_value::classes(&api, request.headers()).await?;
     let mut signal = Signal {
         to: receiver(step, &request)?,
         data: data(&api, request).await?,
         by: caller.name.clone(),
         key: None,
         kind: kind(caller),
-        sender: decider.sender_with(changed_value),
+        sender: decider.sender_with(changed_value, classes),
     };
     let Some(scope) = scope.filter(|_| may_repeat_a_call(&signal.data)) else {
         return send(&api, caller, run, signal, StatusCode::OK).await;

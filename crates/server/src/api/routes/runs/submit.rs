@@ -52,6 +52,8 @@ const SHORTEST_WAIT: Duration = Duration::from_millis(1);
             description = "A key of your choice. A request with the same key and the same body returns the same run; with another body it is refused"),
         ("Crane-Changed-Value" = Option<String>, Header,
             description = "Gives the run the warning `changed_value` with this percent-encoded message, of which 2 KiB are kept. A repeated request may differ in it, and adds no warning"),
+        ("Crane-Value-Classes" = Option<String>, Header,
+            description = "The parts of the value that were not plain JSON, as a percent-encoded JSON list of up to 4 KiB with the `path` and the `class` of each. The run gets the warning `changed_value` if the receiver declares no type for one. A repeated request may differ in it"),
         ("traceparent" = Option<String>, Header,
             description = "W3C Trace Context; the run joins this trace, and passes it to tools and models"),
     ),
@@ -118,9 +120,7 @@ pub(super) async fn post_run(
         return Box::pin(plan_only(&api, &request, form == "graph")).await;
     }
     askers.add_to(&mut request, &api, scope.as_ref()).await?;
-    if let Some(message) = changed_value::read(&api, &parts.headers).await? {
-        request.terms.get_or_insert_default().changed_value = Some(message);
-    }
+    changed_value::add_to(&mut request, &api, &parts.headers).await?;
     let wait = wait.map(|wait| api.wait(wait));
     let accepted = api.node.router().route_submit_as(request, wait, view);
     Ok(respond(accepted.await?, created))
