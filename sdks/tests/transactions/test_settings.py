@@ -4,6 +4,7 @@ from collections.abc import Iterator
 from signal import SIGKILL
 
 import pytest
+from kit import eventually
 
 from transactions.office import BOOK, Office, printed
 
@@ -40,6 +41,55 @@ def test_the_function_may_set_its_search_path_and_its_role(office: Office) -> No
     assert (runs.author(), runs.count("called"), runs.written()) == (1, 1, (1, 1))
     assert runs.sql("SELECT split_part(author, ' ', 2), secrets FROM acme.seen WHERE run = 'RUN'") == [("tenant", 1)]
     assert runs.sql("SELECT * FROM acme.crane_transactions") == []
+
+
+@pytest.fixture
+def stray(office: Office) -> Iterator[None]:
+    """Each library may write to a second schema, which has no table of Crane's. Tests end with a new worker."""
+    office.everywhere("CREATE SCHEMA stray_{} AUTHORIZATION {}")
+    office.everywhere("SET ROLE {}; CREATE VIEW stray_{}.bookings AS TABLE bookings; RESET ROLE")
+    yield
+    office.lose_worker(SIGKILL)
+    office.everywhere("DROP SCHEMA stray_{} CASCADE; ALTER ROLE {} RESET ALL")
+
+
+def restart_with(office: Office, *settings: str) -> None:
+    """Kills the worker. Each session of the next one has these settings, as if a pool had lent it so."""
+    office.lose_worker(SIGKILL)
+    office.everywhere("; ".join(f"ALTER ROLE {{}} SET {one}" for one in settings))
+    office.serve()
+
+
+@pytest.mark.usefixtures("stray")
+@pytest.mark.parametrize("isolation", ["read committed", "repeatable read"])
+@pytest.mark.short_with(isolation=["repeatable read"])
+def test_a_repeat_with_another_search_path_finds_its_row(office: Office, isolation: str) -> None:
+    committed = office.book(BOOK, request={"labels": {"after": "wait"}}, retry=3)
+    undone = office.book(BOOK, way="undo", request={"labels": {"undo": "wait"}}, retry=10)
+    rolled_back = office.book("wait", retry=3)
+    for runs, gate in ((committed, "after"), (undone, "after"), (rolled_back, "inside")):
+        runs.reach(gate)
+    with office.committing(retry=3) as committing:
+        restart_with(office, "search_path = stray_{}", f"default_transaction_isolation = '{isolation}'")
+        # The repeat has to wait for the commit that is under way.
+        waiting = "SELECT count(*) FROM pg_stat_activity WHERE usename = current_schema AND wait_event = 'advisory'"
+        eventually(lambda: all(office.sql(one, waiting) >= [(2,)] for one in office.libraries), office.log)
+    assert (committed.author(), committing.author(), rolled_back.author()) == (1, 1, 2)
+    undone.each(lambda case: bool(case.end("failed")))
+    assert [(runs.count("called"), runs.written()) for runs in (committed, undone, committing)] == [(1, (1, 1))] * 3
+
+
+@pytest.mark.long
+@pytest.mark.usefixtures("tenant", "stray")
+def test_a_repeat_with_a_role_that_may_not_read_its_row_finds_it(office: Office) -> None:
+    committed = office.book(BOOK, request={"labels": {"after": "wait"}}, retry=3)
+    rolled_back = office.book("wait", *ORDER, retry=3)
+    committed.reach("after")
+    rolled_back.reach("inside")
+    restart_with(office, "search_path = acme", "role = tenant")
+    assert (committed.author(), committed.count("called"), committed.written()) == (1, 1, (1, 1))
+    assert rolled_back.author() == 2
+    assert rolled_back.sql("SELECT split_part(author, ' ', 2) FROM acme.seen WHERE run = 'RUN'") == [("tenant",)]
 
 
 @pytest.mark.long

@@ -29,7 +29,7 @@ const LIMITS = `(SELECT count(set_config(name, least(
     nullif(extract(epoch FROM current_setting(name)::interval) * 1000, 0), ?::int)::int::text, true))
   FROM unnest(ARRAY['lock_timeout', 'statement_timeout', 'idle_in_transaction_session_timeout']) name) > 0`
 const INSERT = 'INSERT INTO crane_transactions (reference, run_id, tenant) SELECT ?, ?, ?'
-// The shared lock excludes nobody. It only lets EVICT find the session.
+// The shared lock excludes no other claim. It lets EVICT find the session, and AWAIT_OTHERS wait for it.
 const CLAIM = `${INSERT} WHERE ${LIMITS} AND pg_try_advisory_xact_lock_shared(?::bigint) IS NOT NULL
   ON CONFLICT (reference) DO NOTHING RETURNING txid_current()::text AS id,
   (SELECT nspname::text FROM pg_namespace JOIN pg_class ON relnamespace = pg_namespace.oid
@@ -42,6 +42,17 @@ const BECOME = `SELECT login, role,
   CASE WHEN login <> new_login OR role <> new_role THEN set_config('role', new_role, true) END AS set_role
   FROM (SELECT current_setting('session_authorization') AS login, current_setting('role') AS role,
     ?::text AS new_login, ?::text AS new_role OFFSET 0) settings`
+// Reading these runs no code of their owners, as a view or a policy would. `none` is the role of the session's user.
+const OTHER_TABLES = `SELECT DISTINCT ON (nspname) nspname::text AS schema, role FROM pg_class
+  JOIN pg_namespace ON relnamespace = pg_namespace.oid,
+  (VALUES (1, current_user, current_setting('role')), (2, session_user, 'none')) readers (rank, name, role)
+  WHERE relname = 'crane_transactions' AND pg_class.oid <> 'crane_transactions'::regclass
+  AND relkind = 'r' AND relpersistence <> 't' AND NOT relrowsecurity
+  AND has_schema_privilege(name, relnamespace, 'USAGE') AND has_table_privilege(name, pg_class.oid, 'SELECT')
+  AND has_table_privilege(name, pg_class.oid, 'INSERT') ORDER BY nspname, rank`
+const AWAIT_OTHERS = `SELECT current_setting('transaction_isolation') AS isolation,
+  pg_advisory_xact_lock(?::bigint)::text AS lock`
+const TABLES_PER_STATEMENT = 100
 const IDENTIFY = "SELECT concat_ws(' ', inet_server_addr(), current_setting('port'), current_database()) AS name"
 const EVICT = `SELECT pg_terminate_backend(pid) FROM pg_locks JOIN pg_stat_activity USING (pid)
   WHERE locktype = 'advisory' AND (classid::bigint << 32 | objid::bigint) = ?::bigint
@@ -68,8 +79,8 @@ export interface Habits {
   changesRole?: boolean
 }
 
-/** The function has changed its role for the first time, which has cost this try. The next one expects it. */
-export class RoleChanged extends Error {}
+/** This try cannot go on, but the row has learned what the next one needs. */
+export class AnotherTry extends Error {}
 
 /** The row of one call, which `what` names. */
 export class Row<C> {
@@ -77,6 +88,10 @@ export class Row<C> {
   readonly #columns: (string | null)[]
   readonly #lock: string
   readonly #ms: string
+  /** Whether all earlier transactions of the call are known to have ended. */
+  #hasWaited = false
+  /** The row, if another schema has it. */
+  #elsewhere: Record<string, string> | undefined
 
   constructor(
     readonly database: Database<C>,
@@ -97,24 +112,64 @@ export class Row<C> {
     return this.#isSqlite ? undefined : (await this.#first(db, IDENTIFY))?.name
   }
 
-  /** Inserts the row, unless it exists. Unlike a SELECT, this waits for a commit that is under way. */
-  async claim(db: C): Promise<Claim | undefined> {
-    if (!this.#isSqlite) return this.#first<Claim>(db, CLAIM, ...this.#columns, this.#ms, this.#lock)
+  /**
+   * Inserts the row, unless it exists. Unlike a SELECT, this waits for a commit that is under way.
+   *
+   * Without a claim, the transaction must be rolled back. Only a row that `mayExist` is sought in other schemas.
+   */
+  async claim(db: C, mayExist: boolean): Promise<Claim | undefined> {
+    if (!this.#isSqlite) {
+      const claim = await this.#first<Claim>(db, CLAIM, ...this.#columns, this.#ms, this.#lock)
+      return claim && mayExist && (await this.#isElsewhere(db, claim)) ? undefined : claim
+    }
     const row = await this.#first(db, `${INSERT} WHERE true ON CONFLICT DO NOTHING RETURNING 1`, ...this.#columns)
     // SQLite's transactions have no ids, but a savepoint ends with its transaction.
     await this.#first(db, 'SAVEPOINT crane_transaction')
     return row && { id: '', schema: '', login: '', role: '' }
   }
 
+  /** A pool may have lent the earlier try a session with another search path or role, and so another table. */
+  async #isElsewhere(db: C, claim: Claim): Promise<boolean> {
+    const tables = await this.#all<{ schema: string; role: string }>(db, OTHER_TABLES)
+    if (!tables.length) return false
+    if (!this.#hasWaited) {
+      const { isolation } = (await this.#first(db, AWAIT_OTHERS, this.#lock))!
+      this.#hasWaited = true
+      if (isolation !== 'read committed') {
+        throw new AnotherTry('it needs a newer snapshot to look for its row in other schemas')
+      }
+    }
+    for (const role of new Set(tables.map((table) => table.role))) {
+      await this.#first(db, BECOME, claim.login, role)
+      const schemas = tables.filter((table) => table.role === role).map((table) => table.schema)
+      if (await this.#search(db, schemas)) return true
+    }
+    await this.#first(db, BECOME, claim.login, claim.role)
+    return false
+  }
+
+  async #search(db: C, schemas: string[]): Promise<boolean> {
+    for (let start = 0; start < schemas.length && !this.#elsewhere; start += TABLES_PER_STATEMENT) {
+      const selects = schemas
+        .slice(start, start + TABLES_PER_STATEMENT)
+        .map((schema) => `SELECT result FROM ${quoted(schema)}.crane_transactions WHERE reference = ?`)
+      const row = await this.#first(db, selects.join(' UNION ALL '), ...selects.map(() => this.reference))
+      this.#elsewhere ??= row
+    }
+    return !!this.#elsewhere
+  }
+
   /** The result in the row that `claim` has met. */
   async read(db: C): Promise<string | null> {
-    const row = await this.#first(db, 'SELECT result FROM crane_transactions WHERE reference = ?', this.reference)
+    const sql = 'SELECT result FROM crane_transactions WHERE reference = ?'
+    const row = this.#elsewhere ?? (await this.#first(db, sql, this.reference))
     if (row) return row.result ?? null
     throw new Transient(`${this.what} cannot read its row in crane_transactions; check the policies of that table`)
   }
 
   /** Updates the row. Returns whether this is still the transaction that has inserted it. */
   async store(db: C, claim: Claim, result: string | null): Promise<boolean> {
+    this.#hasWaited = false
     if (!this.#isSqlite)
       return (await this.#updateAsBefore(db, claim, result)) || this.#updateAsAuthor(db, claim, result)
     try {
@@ -132,7 +187,7 @@ export class Row<C> {
     } catch (error) {
       if (!isDenied(error)) throw error
       this.habits.changesRole = true
-      throw new RoleChanged()
+      throw new AnotherTry('its function has changed the role')
     }
   }
 
@@ -201,9 +256,13 @@ export class Row<C> {
   }
 
   async #first<T = Record<string, string>>(db: C, sql: string, ...values: (string | null)[]): Promise<T | undefined> {
+    return (await this.#all<T>(db, sql, ...values))[0]
+  }
+
+  async #all<T>(db: C, sql: string, ...values: (string | null)[]): Promise<T[]> {
     let count = 0
     const rows = await this.database.query(db, this.#isSqlite ? sql : sql.replace(/\?/g, () => `$${++count}`), values)
-    if (Array.isArray(rows)) return rows[0]
+    if (Array.isArray(rows)) return rows
     throw new TypeError(`the method query of the database of ${this.what} has returned no array; return the rows`)
   }
 }

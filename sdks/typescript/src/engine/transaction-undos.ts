@@ -20,7 +20,7 @@ import {
   write,
 } from './transaction-parts.js'
 import { Permit } from './transaction-permits.js'
-import { Row } from './transaction-table.js'
+import { AnotherTry, Row } from './transaction-table.js'
 
 /** Resolves when this attempt or an earlier one has committed. No code reads an undo's result, so the row keeps none. */
 export async function undoOnce<C>(
@@ -46,7 +46,8 @@ export async function undoOnce<C>(
 
   async function work(db: C): Promise<void> {
     await checkRoom(db, row, permit)
-    const claim = await row.claim(db)
+    // Even the first attempt may repeat an undo from before a retry of the run.
+    const claim = await row.claim(db, true)
     if (!claim) throw (await row.read(db)) === null ? row.endedEarly() : new Rollback(undefined)
     hasCalled = true
     await write(db, row, claim, async () => {
@@ -65,6 +66,7 @@ export async function undoOnce<C>(
         return await open(work)
       } catch (error) {
         if (hasCalled) throw error
+        if (error instanceof AnotherTry) continue
         if (error instanceof NoRoom) await permit.wait(signal)
         else if (!lacksTable && row.isMissingTable(error)) lacksTable = true
         else if (isCrowded(error)) await pauses.sleep()

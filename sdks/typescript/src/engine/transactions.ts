@@ -25,7 +25,7 @@ import {
   write,
 } from './transaction-parts.js'
 import { Permit } from './transaction-permits.js'
-import { type Claim, RoleChanged, Row } from './transaction-table.js'
+import { AnotherTry, type Claim, Row } from './transaction-table.js'
 import { warn } from './warnings.js'
 
 // The permit is renewed after the deadline or after a pause, so it has to last a little longer.
@@ -125,7 +125,7 @@ export class Transaction<C> {
       this.#logWait('waits for a free connection', describe(error))
     } else {
       // After the deadline, the timer is about to report the timeout.
-      const isPassing = error instanceof RoleChanged || this.#row.isConflict(error) || this.#isLate
+      const isPassing = error instanceof AnotherTry || this.#row.isConflict(error) || this.#isLate
       if (!isPassing || error instanceof OutcomeUnknown) throw error
     }
     await pauses.sleep()
@@ -143,7 +143,7 @@ export class Transaction<C> {
         if (!this.#hasBegun) this.#restartClock()
         this.#hasBegun = true
         await checkRoom(db, row, this.#permit)
-        const claim = await row.claim(db).catch((error: unknown) => {
+        const claim = await row.claim(db, !this.#isSettled).catch((error: unknown) => {
           this.#lacksTable = !createsTable && !signal.aborted && row.isMissingTable(error)
           throw error
         })

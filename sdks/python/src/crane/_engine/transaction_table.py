@@ -21,7 +21,7 @@ _LIMITS = """(SELECT count(set_config(name, least(
         nullif(extract(epoch FROM current_setting(name)::interval) * 1000, 0), CAST(:ms AS int))::int::text, true))
     FROM unnest(ARRAY['lock_timeout', 'statement_timeout', 'idle_in_transaction_session_timeout']) name) > 0"""
 _INSERT = "INSERT INTO crane_transactions (reference, run_id, tenant) SELECT :reference, :run_id, :tenant"
-# The shared lock excludes nobody. It only lets `_EVICT` find the session.
+# The shared lock excludes no other claim. It lets `_EVICT` find the session, and `_AWAIT_OTHERS` wait for it.
 _CLAIM = f"""{_INSERT} WHERE {_LIMITS} AND pg_try_advisory_xact_lock_shared(CAST(:lock AS bigint)) IS NOT NULL
     ON CONFLICT (reference) DO NOTHING RETURNING txid_current(),
     (SELECT nspname::text FROM pg_namespace JOIN pg_class ON relnamespace = pg_namespace.oid
@@ -34,6 +34,16 @@ _BECOME = """SELECT old_user, old_role,
     CASE WHEN old_user <> :user OR old_role <> :role THEN set_config('role', :role, true) END
     FROM (SELECT current_setting('session_authorization') AS old_user, current_setting('role') AS old_role
         OFFSET 0) settings"""
+# Reading these runs no code of their owners, as a view or a policy would. `none` is the role of the session's user.
+_OTHER_TABLES = """SELECT DISTINCT ON (nspname) nspname::text, role FROM pg_class
+    JOIN pg_namespace ON relnamespace = pg_namespace.oid,
+    (VALUES (1, current_user, current_setting('role')), (2, session_user, 'none')) readers (rank, name, role)
+    WHERE relname = 'crane_transactions' AND pg_class.oid <> 'crane_transactions'::regclass
+    AND relkind = 'r' AND relpersistence <> 't' AND NOT relrowsecurity
+    AND has_schema_privilege(name, relnamespace, 'USAGE') AND has_table_privilege(name, pg_class.oid, 'SELECT')
+    AND has_table_privilege(name, pg_class.oid, 'INSERT') ORDER BY nspname, rank"""
+_AWAIT_OTHERS = "SELECT current_setting('transaction_isolation'), pg_advisory_xact_lock(CAST(:lock AS bigint))::text"
+_TABLES_PER_STATEMENT = 100
 _IDENTIFY = "SELECT concat_ws(' ', inet_server_addr(), current_setting('port'), current_database())"
 _EVICT = """SELECT pg_terminate_backend(pid) FROM pg_locks JOIN pg_stat_activity USING (pid)
     WHERE locktype = 'advisory' AND (classid::bigint << 32 | objid::bigint) = CAST(:lock AS bigint)
@@ -59,8 +69,8 @@ class Habits:
     """Whether any has returned under another role. Asking costs a round trip, which is saved while this is false."""
 
 
-class RoleChanged(Exception):
-    """The function has changed its role for the first time, which has cost this try. The next one expects it."""
+class AnotherTry(Exception):
+    """This try cannot go on, but the row has learned what the next one needs."""
 
 
 class Row:
@@ -79,9 +89,16 @@ class Row:
         self._schema = ""
         self._author = ("", "")
         """The user and the role that have inserted it."""
+        self._has_waited = False
+        """Whether all earlier transactions of the call are known to have ended."""
+        self._elsewhere: Sequence[Sequence[Any]] = []
+        """The row, if another schema has it."""
 
-    async def claim(self, sql: Sql) -> bool:
-        """Inserts the row, unless it exists. Unlike a SELECT, this waits for a commit that is under way."""
+    async def claim(self, sql: Sql, may_exist: bool) -> bool:
+        """Inserts the row, unless it exists. Unlike a SELECT, this waits for a commit that is under way.
+
+        After false, the transaction must be rolled back. Only a row that `may_exist` is sought in other schemas.
+        """
         if sql.is_sqlite:
             rows = await sql.query(f"{_INSERT} WHERE true ON CONFLICT DO NOTHING RETURNING 1", **self._columns)
             # SQLite's transactions have no ids, but a savepoint ends with its transaction.
@@ -89,12 +106,41 @@ class Row:
         elif rows := await sql.query(_CLAIM, **self._columns, ms=self._ms, lock=self._lock):
             self._transaction_id, self._schema, user, role = rows[0]
             self._author = (user, role)
+            return not (may_exist and await self._is_elsewhere(sql))
         return bool(rows)
+
+    async def _is_elsewhere(self, sql: Sql) -> bool:
+        """A pool may have lent the earlier try a session with another search path or role, and so another table."""
+        if not (tables := await sql.query(_OTHER_TABLES)):
+            return False
+        if not self._has_waited:
+            isolation = (await sql.query(_AWAIT_OTHERS, lock=self._lock))[0][0]
+            self._has_waited = True
+            if isolation != "read committed":
+                raise AnotherTry("it needs a newer snapshot to look for its row in other schemas")
+        user, own_role = self._author
+        for role in {role for _, role in tables}:
+            await sql.query(_BECOME, user=user, role=role)
+            if await self._search(sql, [schema for schema, reader in tables if reader == role]):
+                return True
+        await sql.query(_BECOME, user=user, role=own_role)
+        return False
+
+    async def _search(self, sql: Sql, schemas: list[str]) -> bool:
+        for start in range(0, len(schemas), _TABLES_PER_STATEMENT):
+            selects = (
+                f"SELECT result FROM {_quoted(schema)}.crane_transactions WHERE reference = :reference"
+                for schema in schemas[start : start + _TABLES_PER_STATEMENT]
+            )
+            if rows := await sql.query(" UNION ALL ".join(selects), reference=self.reference):
+                self._elsewhere = rows
+                return True
+        return False
 
     async def read(self, sql: Sql) -> str | None:
         """The result in the row that `claim` has met."""
         statement = "SELECT result FROM crane_transactions WHERE reference = :reference"
-        if rows := await sql.query(statement, reference=self.reference):
+        if rows := self._elsewhere or await sql.query(statement, reference=self.reference):
             return rows[0][0]
         raise Transient(f"{self.what} cannot read its row in crane_transactions; check the policies of that table")
 
@@ -104,6 +150,7 @@ class Row:
             values = {"reference": self.reference, "result": result}
             is_own = await _release_savepoint(sql) and await sql.query(f"UPDATE {_STORE} RETURNING 1", **values)
         else:
+            self._has_waited = False
             is_own = await self._update_as_before(sql, result) or await self._update_as_author(sql, result)
         if not is_own:
             raise self.ended_early()
@@ -115,7 +162,7 @@ class Row:
             if not is_denied(error):
                 raise
             self._habits.changes_role = True
-            raise RoleChanged from error
+            raise AnotherTry("its function has changed the role") from error
 
     async def _update_as_author(self, sql: Sql, result: str | None) -> bool:
         """Puts the function's role back afterwards, since deferred triggers and their policies must see it."""

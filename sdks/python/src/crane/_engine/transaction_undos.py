@@ -17,7 +17,7 @@ from .options import Form
 from .transaction_errors import Commit, is_crowded, is_missing_table
 from .transaction_parts import Connection, NoRoom, Pauses, check_room, create_table, evict, write
 from .transaction_permits import Permit, Source
-from .transaction_table import Habits, Row
+from .transaction_table import AnotherTry, Habits, Row
 
 log = logging.getLogger("crane")
 
@@ -65,6 +65,8 @@ class TransactionUndo:
                 return await self._try(connection, permit, function)
             except NoRoom:
                 await permit.wait(is_async, self._is_over)
+            except AnotherTry:
+                continue
             except Exception as error:
                 if connection.commit is Commit.CONFIRMED:
                     message = "%s of run %s has committed, but a hook after that has raised %s"
@@ -82,7 +84,8 @@ class TransactionUndo:
         row = self._row
         async with connection:
             await check_room(connection, permit)
-            if await row.claim(connection):
+            # Even the first attempt may repeat an undo from before a retry of the run.
+            if await row.claim(connection, may_exist=True):
                 await write(connection, row, function, lambda _: "null")
                 return self._check_time()
             connection.discard()

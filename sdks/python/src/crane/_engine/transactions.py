@@ -26,7 +26,7 @@ from .scope import Abandoned, Scope
 from .transaction_errors import Commit, CommitFailure, is_conflict, is_crowded, is_missing_table
 from .transaction_parts import Connection, NoRoom, Pauses, check_room, create_table, evict, write
 from .transaction_permits import Permit
-from .transaction_table import Habits, RoleChanged, Row
+from .transaction_table import AnotherTry, Habits, Row
 from .warnings import warn
 
 log = logging.getLogger("crane")
@@ -112,7 +112,7 @@ class Transaction:
             self._log_wait("waits for a free connection", describe(error))
         else:
             # After the deadline, the host's clock is about to report the timeout.
-            is_passing = isinstance(error, RoleChanged) or is_conflict(error) or self._is_late()
+            is_passing = isinstance(error, AnotherTry) or is_conflict(error) or self._is_late()
             return is_passing and not isinstance(error, OutcomeUnknown)
         return True
 
@@ -147,7 +147,7 @@ class Transaction:
 
     async def _claim(self, connection: Connection) -> bool:
         try:
-            is_new = await self._row.claim(connection)
+            is_new = await self._row.claim(connection, not self._is_settled)
         except Exception as error:
             if is_missing_table(error):
                 raise _NoTable from error
