@@ -55,6 +55,43 @@ def test_preloaded_application_serves_after_the_fork(project: Project, first: st
     assert project.stop(master) == 0
 
 
+def test_a_step_closes_only_its_own_connection_of_django_after_a_late_patch(project: Project):
+    steps = """
+        import django.conf, django.db, gevent.event
+        django.conf.settings.configure(DATABASES={"default": {"ENGINE": "django.db.backends.sqlite3", "NAME": "db"}})
+        django.setup()
+        import django.db.transaction
+        began, opened, ended = (gevent.event.Event() for _ in range(3))
+        connections = []
+
+        @crane.step
+        def visit(is_first: bool) -> None:
+            if is_first:
+                began.set()
+                opened.wait()
+            else:
+                connections.append(django.db.connections["default"])
+                connections[0].ensure_connection()
+                opened.set()
+                ended.wait()
+
+        @crane.workflow
+        def flow(is_first: bool) -> None:
+            visit(is_first)
+
+        crane.running()
+        first = flow.start(True)
+        began.wait()
+        second = flow.start(False)
+        first.result()
+        assert connections[0].connection
+        ended.set()
+        second.result()
+        assert not connections[0].connection
+    """
+    assert exit_code(project, "import crane; crane.workflow", PATCH, steps) == 0, project.log()
+
+
 def test_fork_of_serving_process_is_refused(project: Project):
     # Not with gunicorn, whose master may never notice the end of a child if the application has patched it.
     fork = f"""

@@ -5,7 +5,6 @@ but no requests, so the connections that they open are closed here. Without Djan
 import importlib
 import os
 import sys
-import threading
 from collections.abc import Collection, Generator
 from contextlib import contextmanager, suppress
 from typing import Any
@@ -14,19 +13,20 @@ from .._engine.scope import current, running_loop
 from .._engine.transaction_permits import Permit, Source
 from .._protocol.tool_context import is_in_tool
 from .._support.blocking import finish
+from .._support.greenlets import PerThread
 
 # Older connections do not count, so that slow steps delay others only a little, and never wait for each other.
 _PERMIT_SECONDS = 2.0
 
 
-class _Opened(threading.local):
+class _Opened:
     def __init__(self) -> None:
         self.connections: set[Any] = set()
         """The connections that steps, tools and workflows have opened in this thread."""
         self.permits: dict[Any, Permit] = {}
 
 
-_opened = _Opened()
+_opened = PerThread(_Opened)
 
 
 def is_loaded() -> bool:
@@ -37,7 +37,7 @@ def is_loaded() -> bool:
 @contextmanager
 def request() -> Generator[None, None, None]:
     """Closes the connections that a block opens in this thread, and those that it leaves broken."""
-    earlier = {one for one in _opened.connections if one.connection is not None}
+    earlier = {one for one in _opened.get().connections if one.connection is not None}
     try:
         yield
     finally:
@@ -58,8 +58,8 @@ def async_request() -> Generator[None, None, None]:
 
 def rest() -> None:
     """Closes the connections of this thread before it waits, except for those that its code may be in the middle of."""
-    if _opened.connections:
-        _release([one for one in _opened.connections if one.vendor == "sqlite" or _is_busy(one)])
+    if _opened.get().connections:
+        _release([one for one in _opened.get().connections if one.vendor == "sqlite" or _is_busy(one)])
 
 
 def is_in_task() -> bool:
@@ -69,12 +69,12 @@ def is_in_task() -> bool:
 
 def on_connect(connection: Any, /) -> None:
     """Notes a connection that is about to be opened, and waits for its permit. A transaction has one already."""
-    _opened.connections.add(connection)
+    _opened.get().connections.add(connection)
     has_own_limit = connection.vendor == "sqlite" or connection.settings_dict["OPTIONS"].get("pool")
     scope = current.get()
     if scope and not scope.permit and not has_own_limit and not running_loop():
         source = Source("Django", database=(__name__, connection.alias))
-        permit = _opened.permits.setdefault(connection, Permit(source, _PERMIT_SECONDS))
+        permit = _opened.get().permits.setdefault(connection, Permit(source, _PERMIT_SECONDS))
         finish(permit.wait(False, lambda: scope.is_closed))
 
 
@@ -89,14 +89,14 @@ def _is_in_transaction(connection: Any) -> bool:
 
 def _release(kept: Collection[Any]) -> None:
     one: Any
-    for one in list(_opened.connections):
+    for one in list(_opened.get().connections):
         if one not in kept or _is_broken(one):
-            _opened.connections.discard(one)
+            _opened.get().connections.discard(one)
             one._named_cursor_idx = 0
             # The step has had its effect, and must not fail because of its connection.
             with suppress(Exception):
                 one.close()
-            if permit := _opened.permits.pop(one, None):
+            if permit := _opened.get().permits.pop(one, None):
                 permit.release()
 
 
@@ -108,7 +108,7 @@ def _is_broken(connection: Any) -> bool:
 def _forget() -> None:
     """A child that was forked must not close its parent's connections."""
     global _opened
-    _opened = _Opened()
+    _opened = PerThread(_Opened)
 
 
 if hasattr(os, "register_at_fork"):

@@ -16,7 +16,9 @@ import sys
 import threading
 from collections.abc import Callable, Generator
 from contextlib import contextmanager
-from typing import Any
+from typing import Any, Generic, TypeVar
+
+T = TypeVar("T")
 
 _REMEDIES = {"gevent": "gevent.monkey.patch_all()", "eventlet": "eventlet.monkey_patch()"}
 _STATE = "_crane_asyncio"
@@ -38,6 +40,23 @@ _serving: dict[object, int] = {}
 _inherited: dict[int | None, object] = {}
 """In a forked child, the greenlets of its parent's workers by their ids. Their threads keep those ids from reuse."""
 _at_fork: dict[int | None, object] = {}
+
+
+class PerThread(Generic[T]):
+    """A value for each thread or greenlet. All greenlets would share a `threading.local` from before the patches."""
+
+    def __init__(self, make: Callable[[], T]) -> None:
+        self._make = make
+        self._local = threading.local()
+
+    def get(self) -> T:
+        """The caller's value. The patches, which come before any worker, discard all values."""
+        if type(self._local) is not threading.local:
+            self._local = threading.local()
+        local = self._local
+        if not hasattr(local, "value"):
+            local.value = self._make()
+        return local.value
 
 
 def library() -> str | None:
