@@ -57,6 +57,8 @@ async function gate(name) {
 async function hook(action) {
   note('hook')
   if (action === 'raise') throw Object.assign(new Error('the mail server is down'), { code: 'ECONNREFUSED' })
+  if (action === 'reset') throw Object.assign(new Error('the mail server has hung up'), { code: 'ECONNRESET' })
+  if (action === 'refuse') throw new Permanent('the mail server refuses it')
   if (action === 'violate') throw Object.assign(new Error('the mail server has it already'), { code: '23505' })
   await (action === 'call' ? other() : gate('slow'))
 }

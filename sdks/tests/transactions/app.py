@@ -79,6 +79,8 @@ def add_hook(db: Any, event_name: str, action: str) -> None:
         note("hook")
         if action == "raise":
             raise ConnectionRefusedError("the mail server is down")
+        if action == "refuse":
+            raise crane.Permanent("the mail server refuses it")
         if action == "violate":
             raise psycopg.errors.UniqueViolation("the mail server has it already")
         if action == "call":

@@ -79,6 +79,31 @@ def test_a_hook_that_fails_after_the_commit_gives_a_warning(office: Office, acti
     assert "may have committed" not in office.log()
 
 
+@pytest.mark.parametrize(("language", "dialect"), [("typescript", "postgresql")])
+def test_an_error_of_a_hook_that_looks_like_a_lost_answer_gives_a_warning(office: Office) -> None:
+    keep(office, *WITH_HOOKS)
+    runs = office.book(BOOK, "after_commit reset")
+    assert (runs.author(), runs.written(), runs.count("called"), runs.warnings()) == (1, (1, 1), 1, ["failed_hook"])
+    assert runs.each(lambda case: "a hook or the commit's answer" in case.get()["warnings"][0]["message"])
+
+
+@on_postgres
+def test_a_hook_that_fails_after_the_commit_of_an_undo_fails_no_attempt(office: Office) -> None:
+    keep(office, *WITH_HOOKS)
+    runs = office.book(BOOK, "after_commit raise", way="undo")
+    assert runs.each(lambda case: case.end("failed")["undo"]["failed"]) == 0
+    assert (runs.written(), runs.count("called"), runs.count("returned")) == ((1, 1), 1, 2)
+    assert "is down" in office.log()
+
+
+@on_postgres
+def test_an_error_before_the_commit_of_an_undo_fails_its_attempt(office: Office) -> None:
+    keep(office, *(one for one in WITH_HOOKS if one != "django"))
+    runs = office.book(BOOK, "before_commit refuse", way="undo")
+    assert runs.each(lambda case: case.end("failed")["undo"]["failed"]) == 1
+    assert (runs.written(), runs.count("called")) == ((0, 0), 1)
+
+
 @pytest.mark.parametrize(("language", "dialect"), [("typescript", "sqlite")])
 @pytest.mark.usefixtures("office")
 def test_a_synchronous_adapter_is_refused_before_it_writes(tmp_path: Path) -> None:

@@ -71,7 +71,10 @@ def test_a_commit_without_an_answer_is_settled_within_the_attempt(office: Office
             office.admin.execute("SELECT pg_terminate_backend(pid) FROM pg_stat_activity WHERE wait_event = 'advisory'")
     office.relay.restore()
     assert (runs.author(), runs.written(), runs.count("called")) == (1, (1, 1), 1 if commits else 2)
-    assert runs.warnings() == []
+    for library, case in runs.cases.items():
+        # With an adapter, a lost answer looks like a hook whose own connection breaks.
+        is_warned = commits and office.language == "typescript" and library != "pg"
+        assert [one["kind"] for one in case.get().get("warnings", [])] == ["failed_hook"] * is_warned
 
 
 @on_postgres

@@ -1,5 +1,7 @@
 // What the errors of drivers, pools and ORMs mean for a transaction.
 
+import { describe } from '../protocol/causes.js'
+
 /**
  * What an error at the end of a transaction means. After `refused`, it is certainly rolled back. After `lost`, only the
  * call's row can tell. `unclear` is either a refusal or the error of a hook after the commit, and the row tells which.
@@ -32,6 +34,18 @@ export function commitFailure(error: unknown, isBare: boolean): CommitFailure {
     ? BROKEN_STATE.test(state)
     : causes(error).some(({ code, message }) => BROKEN_CODE.test(String(code)) || BROKEN_TEXT.test(String(message)))
   return isBroken ? 'lost' : 'unclear'
+}
+
+/** The message of the warning `failed_hook`. */
+export function failedHook(what: string, problem: string): string {
+  const advice = 'its hooks may not have run, and none is repeated, so move work that must happen into a step'
+  return `${what} has committed, but its Database ${problem}; ${advice}`
+}
+
+/** The problem of an adapter that has thrown although it has committed. A hook's connection can break too. */
+export function thrownAfterCommit(error: unknown, failure: CommitFailure): string {
+  const reason = failure === 'lost' ? ", because a broken connection has cut off a hook or the commit's answer" : ''
+  return `has then thrown ${describe(error)}${reason}`
 }
 
 /** Whether the database has refused a transaction only because of another one. */

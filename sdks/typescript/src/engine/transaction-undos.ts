@@ -7,7 +7,7 @@ import { Transient } from '../errors.js'
 import type { ToolContext } from '../protocol/tool-context.js'
 import { LONGEST_TIMER_MS } from '../support/wakeup.js'
 import { required } from './references.js'
-import { isCrowded } from './transaction-errors.js'
+import { commitFailure, failedHook, isCrowded, thrownAfterCommit } from './transaction-errors.js'
 import {
   checkRoom,
   createTable,
@@ -26,7 +26,7 @@ import { AnotherTry, Row } from './transaction-table.js'
 export async function undoOnce<C>(
   { database, source }: Target<C>,
   what: string,
-  { reference, runId, tenant, attempt, deadline, signal }: ToolContext,
+  { reference, runId, tenant, attempt, deadline, signal, logger }: ToolContext,
   fn: (db: C) => unknown,
 ): Promise<void> {
   const timeoutMs = Math.min(Math.max(deadline - Date.now(), 1), LONGEST_TIMER_MS)
@@ -36,7 +36,7 @@ export async function undoOnce<C>(
   const permit = new Permit(source, timeoutMs, true)
   // A pool may call back in the asynchronous context of whoever has freed the connection.
   const open = (work: (db: C) => Promise<void>): Promise<void> => transact(database, AsyncResource.bind(work), signal)
-  let hasCalled = false
+  let [hasCalled, isCommitting] = [false, false]
 
   function checkTime(): void {
     if (signal.aborted || Date.now() >= deadline) {
@@ -55,6 +55,14 @@ export async function undoOnce<C>(
       return 'null'
     })
     checkTime()
+    isCommitting = true
+  }
+
+  /** Throws the error of a commit again, unless the row shows that it came from a hook or a lost answer. */
+  async function settle(error: unknown): Promise<void> {
+    const failure = commitFailure(error, !!database.isBare)
+    if (failure === 'refused' || !(await hasCommitted(open, row))) throw error
+    if (!database.isBare) logger.warn(failedHook(what, thrownAfterCommit(error, failure)))
   }
 
   async function persist(): Promise<void> {
@@ -65,6 +73,7 @@ export async function undoOnce<C>(
         if (lacksTable) await createTable(open, row)
         return await open(work)
       } catch (error) {
+        if (isCommitting) return settle(error)
         if (hasCalled) throw error
         if (error instanceof AnotherTry) continue
         if (error instanceof NoRoom) await permit.wait(signal)
@@ -82,4 +91,14 @@ export async function undoOnce<C>(
   } finally {
     permit.release()
   }
+}
+
+/** False also if the database does not answer, since the next attempt asks again. */
+async function hasCommitted<C>(open: (work: (db: C) => Promise<void>) => Promise<void>, row: Row<C>) {
+  let isFound = false
+  await open(async (db) => {
+    isFound = !(await row.claim(db, true))
+    throw new Rollback(undefined)
+  }).catch(() => {})
+  return isFound
 }

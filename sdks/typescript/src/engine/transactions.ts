@@ -12,7 +12,7 @@ import { InvalidOutput } from '../serialization/outputs.js'
 import { outside } from '../support/context.js'
 import { LONGEST_TIMER_MS } from '../support/wakeup.js'
 import type { Scope } from './scope.js'
-import { type CommitFailure, commitFailure, isCrowded } from './transaction-errors.js'
+import { type CommitFailure, commitFailure, failedHook, isCrowded, thrownAfterCommit } from './transaction-errors.js'
 import {
   checkRoom,
   createTable,
@@ -178,7 +178,7 @@ export class Transaction<C> {
     this.#doubt = undefined
     if (!doubt) return
     const { failure, error, deadline } = doubt
-    if (!isNew) return failure === 'unclear' ? this.#warnOfHook(error) : undefined
+    if (!isNew) return this.target.database.isBare ? undefined : this.#warnOfHook(doubt)
     if (failure === 'lost' || error instanceof NoAnswer) this.#lostCommits.push(error)
     else if (this.#row.isConflict(error)) this.#restartClock(Math.max(deadline - performance.now(), 0))
     else throw error
@@ -254,13 +254,12 @@ export class Transaction<C> {
     return this.target.database.isQueued?.() ?? this.#permit.isBehindOthers(this.#deadline - this.#timeoutMs)
   }
 
-  #warnOfHook(error: unknown): void {
+  #warnOfHook({ failure, error }: Doubt): void {
     const problem =
       error instanceof NoAnswer
         ? `has not returned within the timeout of ${this.#timeoutMs}ms`
-        : `has then thrown ${describe(error)}`
-    const advice = 'its hooks may not have run, and none is repeated, so move work that must happen into a step'
-    warn(this.scope, 'failed_hook', `${this.#row.what} has committed, but its Database ${problem}; ${advice}`)
+        : thrownAfterCommit(error, failure)
+    warn(this.scope, 'failed_hook', failedHook(this.#row.what, problem))
   }
 
   #logWait(state: string, reason: string): void {
