@@ -17,6 +17,10 @@ pub(super) fn hide_in(secrets: &Secrets, entry: &mut WorkflowEntry) {
     for result in &mut entry.results {
         result.is_changed = hide_end(secrets, &mut result.output, &mut result.error);
         result.is_changed |= hide_changes(secrets, &mut result.changes);
+        let searched = (result.missing_row.as_mut()).and_then(|missing| missing.rows.as_mut());
+        for row in searched.into_iter().flatten() {
+            row.result = row.result.take().map(|text| hide_in_result(secrets, &text));
+        }
     }
     let messages = entry
         .warnings
@@ -88,6 +92,14 @@ fn hide_end(secrets: &Secrets, output: &mut Option<Json>, error: &mut Option<Cal
             });
             true
         }
+    }
+}
+
+/// Hides secrets and links in the text of a transaction's result, which is JSON unless somebody has edited its row.
+fn hide_in_result(secrets: &Secrets, text: &str) -> Arc<str> {
+    match serde_json::from_str(text).and_then(|sent| hide_value(secrets, &sent)) {
+        Ok((hidden, _)) => hidden.as_str().into(),
+        Err(_) => secrets.mask_text(text.to_owned()).into(),
     }
 }
 

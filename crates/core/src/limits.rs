@@ -152,6 +152,10 @@ pub const LABEL_BYTES: usize = 256;
 pub const JSON_DEPTH: usize = 64;
 /// Limit: the message of a tool's error; the rest is cut off.
 pub const ERROR_BYTES: usize = 4_096;
+/// How many rows of the lost time the question about a transaction of a rewound run shows.
+pub(crate) const SHOWN_LOST_ROWS: usize = 5;
+/// How long a transaction of a rewound run waits while another one searches its table.
+pub(crate) const ROW_SEARCH_PAUSE: Duration = Duration::from_millis(500);
 /// How long a lazy record may wait for an eager one to ride with.
 pub const LAZY_DELAY: Duration = Duration::from_millis(10);
 /// How long a lazy record may wait for an eager one while nobody follows any run of the node.

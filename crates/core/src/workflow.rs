@@ -12,6 +12,7 @@
 mod answer;
 mod call;
 mod entry;
+mod rows;
 #[doc(hidden)]
 pub mod signal_name;
 mod value_id;
@@ -32,6 +33,8 @@ pub use entry::{CallError, LocalResult, ReceivedEntry, WorkflowEnd, WorkflowEntr
 #[doc(hidden)]
 pub use entry::{CheckedResult, ResultType};
 pub use entry::{Missed, RaisedKind, RecordedValue, Rehearsing};
+#[doc(hidden)]
+pub use rows::{MissingRow, TransactionRow};
 pub(crate) use value_id::ValueId;
 #[doc(hidden)]
 pub use version::RenewedCall;

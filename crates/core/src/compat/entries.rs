@@ -216,6 +216,7 @@ impl From<CallResult> for LocalResult {
             changes: sent.changes,
             ahead: sent.ahead,
             stopped: false,
+            missing_row: None,
             is_changed: sent.is_changed,
         }
     }

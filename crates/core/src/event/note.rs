@@ -4,8 +4,8 @@
 //! about, so that it is asked again if a replay changes those results. They keep an inner workflow on the code version
 //! of its caller, which *renews* the call by making it again. They keep a model provider's error that the calling
 //! code went on from, so that a replay gets the same error. They keep the warnings that a run gets if a suspended
-//! function is cancelled. And they keep what is learned about a call's safeguards after it was recorded, and the
-//! type of its result.
+//! function is cancelled. And they keep what is learned about a call's safeguards after it was recorded, the
+//! type of its result, and the rows that a transaction has found after a rewind.
 //!
 //! Unlike an added event, a note does not keep a node of an earlier release from loading the run. `codec/journal.rs`
 //! stores it.
@@ -21,7 +21,7 @@ use crate::ids::{StepIndex, ToolName};
 use crate::proxy::StoredAnswer;
 use crate::time::Timestamp;
 use crate::warning::Warning;
-use crate::workflow::{Caller, Version};
+use crate::workflow::{Caller, MissingRow, Version};
 
 /// A note, which names calls by their ids if a fork may copy it. It is stored as it stands here.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
@@ -77,6 +77,9 @@ pub(crate) enum Note {
     ReferenceRead(Arc<str>),
     /// The code of this local call has asked for its `reference`, and was stopped without getting it.
     ReferenceWithheld(Arc<str>),
+    /// This transaction of a rewound run has found no row of its own. Of the rows that it has reported, `missing` has
+    /// those that belong to no call.
+    RowMissed { call: Arc<str>, missing: MissingRow },
     /// The caller of this call has stopped waiting for it, and lets it go on.
     Aborted(Arc<str>),
     /// This call was first made as one that may be repeated, and the code that begins it makes it at most once.

@@ -20,6 +20,7 @@
 //! | [`marks`] | how a run records a new mark before it decides anything else, and ends the attempts that were running |
 //! | [`transitions`] | the stages above, and the fold of the two events |
 //! | [`calls`] | which calls may have been made in the lost time, and how they come into doubt |
+//! | [`rows`] | how a transaction comes into doubt, if it may have left its row under another reference |
 //! | [`reach`] | which steps the lost time can have reached, given the sleeps before them |
 //! | [`eras`] | which attempts began before which mark, to tell their workers from those of the lost time |
 //! | [`state`] | what a run remembers of all that |
@@ -30,6 +31,7 @@ mod calls;
 mod eras;
 mod marks;
 mod reach;
+mod rows;
 mod state;
 mod transitions;
 
@@ -40,6 +42,7 @@ pub(super) use calls::{
     may_have_other_reference, note_call_without_effect,
 };
 pub(super) use marks::{clear, follow_marks};
+pub(super) use rows::{ask_about_rows, fold_row_missed, lost_among, lost_row_counts, lost_rows};
 pub(super) use state::RunRewind;
 pub(super) use transitions::{fold_rewind_cleared, fold_run_rewound};
 
@@ -50,4 +53,5 @@ use crate::run::Run;
 pub(super) fn track(run: &mut Run, record: &Record) {
     reach::track(run, record);
     eras::track(run, record);
+    rows::track(run, record);
 }

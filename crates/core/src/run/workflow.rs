@@ -43,6 +43,7 @@ mod form;
 mod guard;
 mod holds;
 mod inbox;
+mod missing_rows;
 mod outage;
 mod proxy;
 mod record;

@@ -11,7 +11,7 @@ use std::sync::Arc;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
-use super::{Call, is_default, present};
+use super::{Call, MissingRow, is_default, present};
 use crate::cause::ReportedCause;
 use crate::event::{ErrorDetail, ErrorTrace, TaskLease};
 use crate::ids::{Attempt, Seq, StepIndex};
@@ -221,9 +221,12 @@ pub struct LocalResult {
     /// Whether the function has got the output already.
     #[serde(default, skip_serializing_if = "is_default")]
     pub ahead: bool,
-    /// Whether its code has asked for a `reference` that was withheld, and was stopped there.
+    /// Whether its code has asked for a `reference` that was withheld, and was stopped there, or has a `missing_row`.
     #[serde(default, skip_serializing_if = "is_default")]
     pub stopped: bool,
+    /// Set if it is a transaction of a rewound run, and was stopped because it has found no row of its own.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub missing_row: Option<Box<MissingRow>>,
     /// Set by the node: whether it has changed what was sent, such as to hide a secret.
     #[serde(default, rename = "_changed", skip_serializing_if = "is_default")]
     pub is_changed: bool,

@@ -28,14 +28,7 @@ const REPEATABLE_TOOLS: [&str; 3] = [
 /// Whether the call may have been made in the lost time, and so must be checked before it is made.
 #[inline]
 pub(in crate::run) fn may_have_been_made(run: &Run, step: StepIndex) -> bool {
-    let Some(rewind) = run.rewind() else {
-        return false;
-    };
-    // No check is needed if the call was checked already, or if the run cannot have come this far in the lost time.
-    if rewind.checked.contains_key(&step) || has_caught_up(run, step) {
-        return false;
-    }
-    let Some(rewound) = rewind_at(run, step) else {
+    let Some(rewound) = unchecked_rewind(run, step) else {
         return false;
     };
     let reconcile = run.declared_reconcile(step).or(run.reconcile(step));
@@ -55,6 +48,16 @@ pub(in crate::run) fn may_have_been_made(run: &Run, step: StepIndex) -> bool {
         Extent::Possible => reconcile.is_some(),
         Extent::Resent | Extent::Certain => reconcile.is_some() || will_be_at_most_once(run, step),
     }
+}
+
+/// The rewind as it affects a call; `None` if the call was checked already, or if the run cannot have come this far in
+/// the lost time.
+#[inline]
+pub(super) fn unchecked_rewind(run: &Run, step: StepIndex) -> Option<Rewound> {
+    if run.rewind()?.checked.contains_key(&step) || has_caught_up(run, step) {
+        return None;
+    }
+    rewind_at(run, step)
 }
 
 /// Whether a call is at most once, or will be when a worker takes it.

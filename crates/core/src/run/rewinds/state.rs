@@ -12,6 +12,7 @@ use std::collections::BTreeMap;
 
 use super::Rewound;
 use super::eras::Era;
+use super::rows::LostRows;
 use super::transitions::Stage;
 use crate::ids::StepIndex;
 use crate::run::Run;
@@ -37,6 +38,8 @@ pub(in crate::run) struct RunRewind {
     pub(super) arrivals: BTreeMap<StepIndex, Timestamp>,
     /// The parts of the journal that precede its marks, oldest first.
     pub(super) eras: Vec<Era>,
+    /// The rows that its transactions have written in the lost time.
+    pub(super) rows: LostRows,
 }
 
 /// A call that is known to have had no effect in the lost time.
@@ -79,6 +82,7 @@ impl RunRewind {
             checked: BTreeMap::new(),
             arrivals: BTreeMap::new(),
             eras: Vec::new(),
+            rows: LostRows::default(),
         }
     }
 

@@ -81,6 +81,7 @@ pub(in crate::run) fn fold_run_rewound(run: &mut Run, mark: Rewound, record: &Re
 
     // What the run has found out about an earlier lost time says nothing about this one.
     rewind.checked.clear();
+    rewind.rows.forget_searches();
     rewind.caught_up = Targets::default();
     rewind.completed = Targets::default();
 

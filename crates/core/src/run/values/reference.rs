@@ -23,22 +23,48 @@ impl Run {
     /// The reference of a call that has started, in 32 hexadecimal digits. A function has the reference of its
     /// workflow.
     pub fn reference(&self, step: StepIndex) -> Option<String> {
-        // An undo has no parent in the graph, and derives its reference from the step that it undoes.
-        let around = self.parent_of(step).or(self.facts.graph.undone_by(step));
-        let scope = match around {
+        let scope = match self.scope_of_reference(step) {
             Some(around) => self.reference(around)?,
             None => self.reference_seed().to_string(),
         };
+        self.reference_in(&scope, step, self.repeats(step))
+    }
+
+    /// The reference of a step, and those that it had before it or a step around it got a new one.
+    pub(in crate::run) fn references_so_far(&self, step: StepIndex) -> Vec<String> {
+        let scopes = match self.scope_of_reference(step) {
+            Some(around) => self.references_so_far(around),
+            None => vec![self.reference_seed().to_string()],
+        };
+        let in_scope = |scope| {
+            (0..=self.repeats(step))
+                .filter_map(move |repeats| self.reference_in(scope, step, repeats))
+        };
+        scopes
+            .iter()
+            .map(String::as_str)
+            .flat_map(in_scope)
+            .collect()
+    }
+
+    /// The step from whose reference that of `step` is derived. An undo has no parent in the graph, and takes the step
+    /// that it undoes.
+    fn scope_of_reference(&self, step: StepIndex) -> Option<StepIndex> {
+        self.parent_of(step).or(self.facts.graph.undone_by(step))
+    }
+
+    /// The reference of a step under the reference `scope`, after so many changes of its own.
+    fn reference_in(&self, scope: &str, step: StepIndex, repeats: u32) -> Option<String> {
         if self.executor(step).is_body_of_parent() {
-            return Some(scope);
+            return Some(scope.to_owned());
         }
         let name = match self.recorded_call(step) {
             Some(call) => call.id.clone(),
-            None => self.name_among_siblings(step, around)?.into(),
+            None => (self.name_among_siblings(step, self.scope_of_reference(step))?).into(),
         };
         // The SDKs compute the same hash for the calls that run in a function's own process, so this format must match
         // theirs.
-        let hash = Sha256::digest(format!("{scope}/{name}/{}", self.repeats(step)));
+        let hash = Sha256::digest(format!("{scope}/{name}/{repeats}"));
         let digits = u128::from_be_bytes(*hash.first_chunk()?);
         Some(format!("{digits:032x}"))
     }

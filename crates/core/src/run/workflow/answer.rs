@@ -14,7 +14,7 @@ use crate::ids::{Attempt, StepIndex};
 use crate::json::Json;
 use crate::run::machine::context::Context;
 use crate::run::state::workflows::{CallState, Slot, Stage, Unanswered, Workflow};
-use crate::run::{Hold, Run, StepStatus, WaitReason};
+use crate::run::{Hold, Run, StepStatus, WaitReason, rewinds};
 use crate::tool::{ErrorKind, ToolError};
 use crate::workflow::{Answer, AnswerStatus, Item, ItemError, LocalStart, OverReason, ValueId};
 
@@ -266,18 +266,22 @@ impl Run {
         })
     }
 
-    /// An item that tells a starting local call about its approval, how often its reference has changed, and whether
-    /// that is withheld from its code.
+    /// An item that tells a starting local call about its approval, how often its reference has changed, whether
+    /// that is withheld from its code, and whether it is a transaction that has to check its table.
     fn terms_of_start(&self, step: StepIndex, entry: &Unanswered) -> Option<Item> {
         let call = &self.recorded_call(step)?.id;
         let is_withheld = entry.without_reference.contains(call);
+        let lost_rows = rewinds::lost_row_counts(self, step);
         let mut terms = match (self.repeats(step), self.approval(step)) {
-            (0, None) if !is_withheld => return None,
+            (0, None) if !is_withheld && lost_rows.is_none() => return None,
             (repeats, None) => json!({ "repeats": repeats }),
             (repeats, Some(approval)) => json!({ "repeats": repeats, "approval": approval }),
         };
         if is_withheld {
             terms["withhold_reference"] = json!(true);
+        }
+        if let Some(counts) = lost_rows {
+            terms["lost_rows"] = json!(counts);
         }
         Some(Item {
             id: ValueId::StartTerms { call }.pack().into(),

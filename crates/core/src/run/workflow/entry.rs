@@ -324,7 +324,10 @@ impl<'l> Deciding<'_, 'l> {
         };
         // If the call is not running, its attempt has ended already, for example because this entry is a repeat.
         if record.running.contains(&step) && result.stopped {
-            self.stop_at_reference(step, &result.id)?;
+            match &result.missing_row {
+                Some(missing) => self.stop_at_missing_row(step, result, missing)?,
+                None => self.stop_at_reference(step, &result.id)?,
+            }
         } else if record.running.contains(&step) {
             if !self.run.live.requests.claims.is_empty() {
                 self.serving().warn_of_unused(&Some(result.id.clone()));

@@ -7,6 +7,7 @@ mod inside;
 mod lasting;
 mod repeats;
 mod rewinds;
+mod rows;
 
 use std::sync::atomic::{AtomicBool, Ordering};
 

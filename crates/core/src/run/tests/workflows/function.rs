@@ -365,6 +365,7 @@ impl Function {
             }),
             changes: None,
             stopped: false,
+            missing_row: None,
             ahead: false,
             is_changed: false,
         });

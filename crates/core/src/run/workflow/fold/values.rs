@@ -13,7 +13,7 @@ use crate::event::{Note, StoredNote};
 use crate::ids::{Seq, StepIndex};
 use crate::json::Json;
 use crate::run::state::workflows::{CallState, DrawnValue, ReferenceUse, Slot, Stage, Workflow};
-use crate::run::{Run, StepStatus, doubts};
+use crate::run::{Run, StepStatus, doubts, rewinds};
 use crate::time::Timestamp;
 use crate::workflow::ValueId;
 
@@ -145,6 +145,10 @@ impl Run {
             }
             Note::ReferenceWithheld(call) => {
                 record.find_mut(&call)?.reference = ReferenceUse::Withheld;
+            }
+            Note::RowMissed { call, missing } => {
+                let (step, _) = record.find(&call)?;
+                rewinds::fold_row_missed(self, step, missing);
             }
             Note::MadeAtMostOnce(call) => record.find_mut(&call)?.made_at_most_once = Some(at),
             Note::IfCancelled(noted) => record.if_cancelled.follow(noted),

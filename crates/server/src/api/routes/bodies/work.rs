@@ -142,6 +142,34 @@ pub(super) struct DescribedCallResult {
     /// if the task accepts `referenced`.
     #[schema(required = false)]
     stopped: bool,
+    /// Beside `stopped`: the call is a transaction whose start has `lost_rows`, and was stopped because it has found no row
+    /// of its own. Send it only if the task accepts `drop`.
+    #[schema(inline, required = false)]
+    missing_row: MissingRow,
+}
+
+/// Where a transaction has found no row of its own.
+#[derive(Serialize, ToSchema)]
+#[allow(dead_code, reason = "read by the derive alone")]
+struct MissingRow {
+    /// A SHA-256 hash in hexadecimal digits that identifies the table, and is the same in all workers.
+    table: String,
+    /// The rows of the run in that table, oldest first, if the transaction has searched for them.
+    #[schema(inline, required = false)]
+    rows: Vec<TransactionRow>,
+}
+
+/// A row of `crane_transactions`.
+#[derive(Serialize, ToSchema)]
+#[allow(dead_code, reason = "read by the derive alone")]
+struct TransactionRow {
+    /// The reference of its call.
+    reference: String,
+    /// When it was written, as the database prints that.
+    created_at: String,
+    /// The text of the call's result, unless that is long.
+    #[schema(required = false)]
+    result: String,
 }
 
 /// The type that a function expects of the results of a step or a tool.

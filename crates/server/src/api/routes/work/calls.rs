@@ -185,6 +185,19 @@ fn check_forms(entry: &WorkflowEntry, mut refuse: impl FnMut(&str, &str)) {
             "must be 64 hexadecimal digits in lower case",
         );
     }
+    for result in &entry.results {
+        let Some(missing) = &result.missing_row else {
+            continue;
+        };
+        if !result.stopped {
+            refuse("results", "has missing_row without stopped; add that");
+        } else if !is_sha256(&missing.table) {
+            refuse(
+                "results.missing_row.table",
+                "must be 64 hexadecimal digits in lower case",
+            );
+        }
+    }
     for (member, warnings) in [
         ("warnings", &entry.warnings),
         ("if_cancelled", &entry.if_cancelled),
