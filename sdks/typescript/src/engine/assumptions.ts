@@ -23,8 +23,9 @@ export class Assumptions {
 
   constructor(readonly attempt: Attempt) {}
 
-  /** Has the type of a call's result sent, once for each target. */
-  nameType({ kind, target, assumedType }: Request): void {
+  /** Has the type of a call's result sent, once for each target. A transaction needs it only once it misses its row. */
+  nameType({ kind, target, assumedType, body }: Request, missesRow = false): void {
+    if (body?.isTransaction && !missesRow) return
     const { hasDrops, task, outbox } = this.attempt
     if (!assumedType || this.#named?.has(target) || !hasDrops || task.workflow?.replay_of) return
     ;(this.#named ??= new Set()).add(target)

@@ -19,10 +19,10 @@ import { details, isCutSignal, passedOn } from './recorded-errors.js'
 import { releaseStep, Scope } from './scope.js'
 import { checkLateFailure, warnOfDropped } from './unawaited.js'
 import { warn } from './warnings.js'
-import type { Start } from './wire.js'
+import type { MissingRow, Start } from './wire.js'
 
-/** How code has ended: with the JSON of its output, or with a failure, which may be a stop at its reference. */
-export type Outcome = { output: string } | { failure: Failure; isStopped?: boolean }
+/** How code has ended: with the JSON of its output, or with a failure, which may be a stop at its reference or row. */
+export type Outcome = { output: string } | { failure: Failure; isStopped?: boolean; missingRow?: MissingRow }
 
 /** An attempt of a step, until its result is in the outbox. */
 interface Running {
@@ -123,6 +123,14 @@ export class Bodies {
   stopAtReference(scope: Scope): void {
     if (scope.isOver || this.attempt.isClosed) return
     this.#cutOff(scope, { failure: { kind: 'transient', message: 'stopped' }, isStopped: true }, 'interrupted')
+  }
+
+  /** Ends the running attempt of a transaction whose function must not run yet, since it has found no row. */
+  stopAtMissingRow(scope: Scope, missingRow: MissingRow): void {
+    if (scope.isOver || this.attempt.isClosed) return
+    this.attempt.assumptions.nameType(scope.call!.request, true)
+    scope.thrown = true
+    this.#finish(scope, { failure: { kind: 'transient', message: 'stopped' }, isStopped: true, missingRow })
   }
 
   #cutOff(scope: Scope, outcome: Outcome, reason: string): void {

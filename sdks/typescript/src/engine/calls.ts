@@ -212,7 +212,8 @@ export class Calls {
       result.late = this.attempt.bodies.asLate(scope, outcome)
       this.attempt.outbox.push(result)
       if ('failure' in outcome && outcome.isStopped) {
-        result.json = `${head},"stopped":true}`
+        const row = outcome.missingRow ? `,"missing_row":${JSON.stringify(outcome.missingRow)}` : ''
+        result.json = `${head},"stopped":true${row}}`
         continue
       }
       call.hasFailed = 'failure' in outcome

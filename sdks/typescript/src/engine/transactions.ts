@@ -11,6 +11,7 @@ import { describe } from '../protocol/causes.js'
 import { InvalidOutput } from '../serialization/outputs.js'
 import { outside } from '../support/context.js'
 import { LONGEST_TIMER_MS } from '../support/wakeup.js'
+import { checkLostRows } from './lost-rows.js'
 import type { Scope } from './scope.js'
 import { type CommitFailure, commitFailure, failedHook, isCrowded, thrownAfterCommit } from './transaction-errors.js'
 import {
@@ -190,6 +191,7 @@ export class Transaction<C> {
     if (this.#onlySettles) {
       throw new Permanent(`${row.what} has not committed, and the workflow has stopped waiting for it`)
     }
+    await checkLostRows(this.scope, row.database, db)
     // One commit may be lost on its way. If the next is lost too, the commit itself seems to end the connection.
     if (this.#lostCommits.length > 1) throw this.#lostCommits.at(-1)
     try {

@@ -50,6 +50,21 @@ export interface Start {
   approval?: Approval
   /** Whether the body must be stopped if it reads its reference. It comes from `startFacts`, too. */
   withhold_reference?: boolean
+  /** For a transaction of a rewound run: how many lost rows each searched table has. Also from `startFacts`. */
+  lost_rows?: Record<string, number>
+}
+
+/** Where a transaction of a rewound run has found no row of its own, with the run's rows there if it has searched. */
+export interface MissingRow {
+  table: string
+  rows?: TransactionRow[]
+}
+
+/** A row of `crane_transactions`. A long result is left out. */
+export interface TransactionRow {
+  reference: string
+  created_at: string
+  result: string | undefined
 }
 
 /** The answer to an entry. */

@@ -221,7 +221,7 @@ export function define(
       isInterruptible: interruptible,
       newOption: newOption(settings),
       read,
-      assumedType: reconcile && output,
+      assumedType: reconcile || isTransaction ? output : undefined,
       origin,
       body: {
         run() {

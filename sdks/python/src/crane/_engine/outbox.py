@@ -19,7 +19,8 @@ if TYPE_CHECKING:
 ENTRY_BYTES = 900_000
 """What an entry is filled to. A single larger part goes alone."""
 STOPPED: dict[str, Any] = {"kind": "transient", "message": "the step was stopped when it read its reference"}
-"""The outcome of a body that has asked for a reference which the node withholds."""
+"""The outcome of a body that has asked for a reference which the node withholds. A transaction that is stopped
+before its function adds `missing_row`."""
 _USUAL_END = b'],"tentative":true}'
 
 
@@ -41,6 +42,8 @@ class Result:
         if not isinstance(outcome, bytes):
             if outcome is STOPPED:
                 return b'{"id":"%b%b%b,"stopped":true}' % (call.id.encode(), attempt, changes)
+            if missing := outcome.get("missing_row"):
+                return b'{"id":"%b%b,"stopped":true,"missing_row":%b}' % (call.id.encode(), attempt, encode(missing))
             return b'{"id":"%b%b%b,"error":%b}' % (call.id.encode(), attempt, changes, encode(outcome))
         end = b',"ahead":true}' if call.is_ahead else b"}"
         return b"".join((b'{"id":"', call.id.encode(), attempt, changes, b',"output":', outcome, end))

@@ -19,7 +19,7 @@ from typing import Any
 from .._errors import OutcomeUnknown, Permanent, Transient
 from .._protocol.verdicts import describe
 from .._serialization import numbers
-from . import running_steps
+from . import lost_rows, running_steps
 from .call import Call
 from .lenient_outputs import validated_mark
 from .scope import Abandoned, Scope
@@ -163,6 +163,7 @@ class Transaction:
         """Does all that comes between the insert and the commit."""
         if self._only_settles:
             raise Permanent(f"{self._row.what} has not committed, and the workflow has stopped waiting for it")
+        await lost_rows.check(self._scope, connection)
         # One commit may be lost on its way. If the next is lost too, the commit itself seems to end the connection.
         if len(self._lost_commits) > 1:
             raise self._lost_commits[-1]
