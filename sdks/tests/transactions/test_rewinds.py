@@ -170,6 +170,22 @@ def test_a_rewound_run_books_nothing_twice_unasked(site: Bookkeeper, is_large: b
         follow_lost_run(site, library, own["lost"])
 
 
+@pytest.mark.long
+def test_a_rewound_run_finds_its_row_with_another_search_path(site: Bookkeeper) -> None:
+    site.serve()
+    library = LIBRARIES[site.language][0]
+    case = site.begin(library, ["wait go", "a"], "stray")
+    await_signal(case, "go")
+    site.store("backup", str(site.folder / "backup"))
+    case.signal("go")
+    case.result()
+    site.admin.execute("RESET ROLE; CREATE SCHEMA stray AUTHORIZATION books; SET ROLE books")
+    site.admin.execute("CREATE VIEW stray.bookings AS TABLE bookings; ALTER ROLE books SET search_path = stray")
+    site.restore()
+    case.signal("go")
+    assert (case.result(), site.booked(library, case.id)) == (["a"], "a")
+
+
 def await_signal(case: Case, name: str) -> None:
     def is_waiting() -> bool:
         assert case.summary()["status"] != "failed", case.describe()

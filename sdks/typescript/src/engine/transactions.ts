@@ -144,7 +144,8 @@ export class Transaction<C> {
         if (!this.#hasBegun) this.#restartClock()
         this.#hasBegun = true
         await checkRoom(db, row, this.#permit)
-        const claim = await row.claim(db, !this.#isSettled).catch((error: unknown) => {
+        const mayExist = !this.#isSettled || !!this.scope.start!.lost_rows
+        const claim = await row.claim(db, mayExist).catch((error: unknown) => {
           this.#lacksTable = !createsTable && !signal.aborted && row.isMissingTable(error)
           throw error
         })

@@ -147,7 +147,7 @@ class Transaction:
 
     async def _claim(self, connection: Connection) -> bool:
         try:
-            is_new = await self._row.claim(connection, not self._is_settled)
+            is_new = await self._row.claim(connection, not self._is_settled or "lost_rows" in self._scope.facts)
         except Exception as error:
             if is_missing_table(error):
                 raise _NoTable from error
