@@ -61,8 +61,7 @@ impl Run {
     /// Folds the addition that was unpacked from `record`.
     pub(super) fn absorb_addition(&mut self, addition: AddedEvent, record: &Record) {
         // The check lets an addition pass without a step only if it needs none, so the default is never used.
-        let step = record.step.map_or(StepIndex(0), |(step, _)| step);
-        let at = record.at;
+        let ((step, attempt), at) = (record.step.unwrap_or_default(), record.at);
         match addition {
             AddedEvent::ApprovalAsked(terms) => self.note_terms(step, &terms),
             AddedEvent::ReconcileSet { how, retry } => {
@@ -112,10 +111,7 @@ impl Run {
             }
             AddedEvent::CleanUpSet {} => self.fold_clean_up_set(step),
             AddedEvent::RunCleaningUp {} => self.fold_run_cleaning_up(),
-            AddedEvent::BodyReturned { output } => {
-                let (_, attempt) = record.step.unwrap_or_default();
-                self.fold_body_returned(step, attempt, output)
-            }
+            AddedEvent::BodyReturned { output } => self.fold_body_returned(step, attempt, output),
             AddedEvent::UndoOwedAgain { output } => self.fold_undo_owed_again(step, output),
             AddedEvent::RequestHashed { hash } => {
                 self.facts.origin.request_hash = hash.map(Box::new)
