@@ -8,7 +8,7 @@ from collections.abc import Callable, Iterator
 from hashlib import sha256
 from typing import Any
 
-from compatibility import store_01e03355, store_payments, store_races, store_repeats
+from compatibility import store_01e03355, store_payments, store_races, store_repeats, store_rows
 from kit import ROOT, Node, Process, Response, Server, eventually, python_worker, token_hash
 
 ECHO = {"steps": [{"id": "a", "tool": "echo"}]}
@@ -247,6 +247,13 @@ def end_repeats(node: Node, _: Any) -> None:
         store_repeats.continue_runs(store_repeats.Desk(node.url))
 
 
+def end_bookings(node: Node, _: Any) -> None:
+    dump = shutil.copy(node.folder / "unpacked/books.sql", node.folder / "books.sql")
+    with python_worker(node.folder, store_rows.APPLICATION, node.url, store_rows.VERSION, name="app") as worker:
+        store_rows.continue_runs(store_payments.Desk(node.url), dump)
+        assert "SEARCHED" not in worker.log
+
+
 CONTINUATIONS: dict[str, Callable[[Node, Any], None]] = {
     **dict.fromkeys(
         ["cluster", "console", "doubts", "loops-and-waits", "receipts", "schedules", "workers"], signal_runs
@@ -266,6 +273,7 @@ CONTINUATIONS: dict[str, Callable[[Node, Any], None]] = {
     "races": end_races,
     "repeats": end_repeats,
     "rewound": assume_payments,
+    "rows": end_bookings,
     "threads": continue_turns,
     "values": read_value,
     "versions": serve_both_versions,
