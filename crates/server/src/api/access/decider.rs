@@ -46,7 +46,7 @@ impl Decider {
         self.sender_with(None, None)
     }
 
-    /// The same for a caller who may have found that its data arrives changed, or named its classes.
+    /// The caller as a [`Sender`], with its warning that its data arrives changed, and the classes that it names in that data.
     pub(in crate::api) fn sender_with(
         &self,
         changed_value: Option<std::sync::Arc<str>>,
