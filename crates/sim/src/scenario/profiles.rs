@@ -165,16 +165,7 @@ impl Profile {
     fn setup(self) -> Setup {
         let usual = Setup::default();
         match self {
-            Self::Mixed | Self::MixedRewinds => Setup {
-                nodes: pick(&[1, 2, 3, 3, 3, 4, 5]),
-                fault_gap: pick(&[1_500, 3_000, 6_000]),
-                store_delay: pick(&[2, 2, 20]),
-                task_lease: pick(&[8_000, usual.task_lease]),
-                drain_timeout: pick(&[3_000, usual.drain_timeout]),
-                active_runs: pick(&[4, usual.active_runs, usual.active_runs]),
-                inline_bytes: pick(&[1_024, usual.inline_bytes]),
-                ..usual
-            },
+            Self::Mixed | Self::MixedRewinds => varied(&usual),
             Self::Submissions => Setup {
                 nodes: pick(&[2, 3]),
                 store_delay: pick(&[10, 100]),
@@ -264,6 +255,20 @@ fn faults_with_rewinds() -> Vec<Fault> {
     faults.retain(|fault| *fault != Retention);
     faults.resize(2 * faults.len().max(1), Rewind);
     faults
+}
+
+/// The setup of a mixed seed.
+fn varied(usual: &Setup) -> Setup {
+    Setup {
+        nodes: pick(&[1, 2, 3, 3, 3, 4, 5]),
+        fault_gap: pick(&[1_500, 3_000, 6_000]),
+        store_delay: pick(&[2, 2, 20]),
+        task_lease: pick(&[8_000, usual.task_lease]),
+        drain_timeout: pick(&[3_000, usual.drain_timeout]),
+        active_runs: pick(&[4, usual.active_runs, usual.active_runs]),
+        inline_bytes: pick(&[1_024, usual.inline_bytes]),
+        ..*usual
+    }
 }
 
 fn sometimes_crowded(setup: &Setup) -> Setup {

@@ -139,9 +139,7 @@ impl Run {
             }
             Note::Aborted(call) => {
                 let (step, _) = record.find(&call)?;
-                record.find_mut(&call)?.cancelling.is_aborted = true;
-                self.track_equal_calls(workflow, step);
-                self.track_unfinished(workflow, step);
+                self.note_abort(workflow, step);
             }
             Note::ReferenceWithheld(call) => {
                 record.find_mut(&call)?.reference = ReferenceUse::Withheld;
@@ -176,6 +174,15 @@ impl Run {
             | Note::ErrorFollowed(_) => {}
         }
         Some(())
+    }
+
+    /// Notes that the function has aborted a call, which goes on without it.
+    fn note_abort(&mut self, workflow: StepIndex, step: StepIndex) {
+        if let Some(call) = self.call_state_mut(step) {
+            call.cancelling.is_aborted = true;
+        }
+        self.track_equal_calls(workflow, step);
+        self.track_unfinished(workflow, step);
     }
 
     /// On a retry, forgets the times that a failed function read after its last call, so that it reads the clock anew.
