@@ -20,7 +20,7 @@ from workflows.sites import Site
 
 PAGE = (ROOT / "docs/outbox.md").read_text()
 # A deletion waits before its commit while a test has the advisory lock 7.
-SCHEMA = """CREATE TABLE orders (number int);
+SCHEMA = """CREATE TABLE orders (number numeric);
     CREATE FUNCTION hold() RETURNS trigger LANGUAGE plpgsql
         AS 'BEGIN PERFORM pg_advisory_xact_lock_shared(7); RETURN NULL; END';
     CREATE TRIGGER hold AFTER DELETE ON outbox EXECUTE FUNCTION hold()"""
@@ -103,7 +103,7 @@ def kill(process: subprocess.Popen[bytes]) -> None:
 
 
 def without_key(relay: str) -> str:
-    return relay.replace(", key=key", "").replace("submit(row)", "submit({ ...row, key: undefined })")
+    return relay.replace(", key=key", "").replace("...row,", "...row, key: undefined,")
 
 
 def test_only_a_commit_starts_a_run_whenever_the_application_dies(shop: Shop) -> None:
@@ -167,6 +167,27 @@ def test_a_row_waits_for_a_node_that_is_down(shop: Shop) -> None:
     shop.pass_a_minute()
     shop.await_rows(0)
     assert shop.started() == [1, 2]
+
+
+def test_a_large_number_arrives_with_its_digits(shop: Shop) -> None:
+    shop.insert(-(2**53) - 1, 2**53 + 1)
+    shop.relay()
+    shop.await_rows(0)
+    assert shop.started() == [-(2**53) - 1, 2**53 + 1]
+
+
+@pytest.mark.long
+@pytest.mark.parametrize("language", ["typescript"])
+def test_a_number_that_would_be_rounded_is_refused(shop: Shop) -> None:
+    shop.insert(2**64 + 1)
+    relay = shop.relay()
+    shop.await_rows(1, "error LIKE '%input.number%'")
+    kill(relay)
+    shop.insert(2**53 + 1)
+    # Node.js 20 shows a reviver no digits.
+    shop.relay(lambda text: text.replace("input, exact)", "input, (name, value) => exact(name, value))"))
+    shop.await_rows(1, "error LIKE '%may be rounded%'")
+    assert shop.started() == []
 
 
 def test_a_refused_row_keeps_its_error_and_holds_up_no_other(shop: Shop) -> None:
