@@ -3,7 +3,7 @@
 import { current, Permanent, step, transaction } from 'crane-runtime'
 import pg from 'pg'
 import { z } from 'zod'
-import { executeInOrm, orms } from './orms.mjs'
+import { executeInOrm, orms, withParsedJson } from './orms.mjs'
 import { isOpen, passage, settings, worker, write } from './world.mjs'
 
 const { sqlite } = await import(`${process.cwd()}/sqlite.mts`)
@@ -30,7 +30,7 @@ const databases = {
         await client.end()
       }
     },
-    query: async (db, sql, values) => (await db.query(sql, values)).rows,
+    query: async (db, sql, values) => withParsedJson((await db.query(sql, values)).rows),
   },
   ...(await orms(server)),
   'interface.db': sqlite('interface.db'),

@@ -1,7 +1,7 @@
 // Drizzle, Kysely and Prisma behind the manual's adapters, which office.py saves in the worker's folder.
 
 import { existsSync } from 'node:fs'
-import { CompiledQuery, Kysely, PostgresDialect } from 'kysely'
+import { CompiledQuery, Kysely, ParseJSONResultsPlugin, PostgresDialect } from 'kysely'
 import pg from 'pg'
 
 const ignore = () => {}
@@ -13,7 +13,7 @@ export async function orms(server) {
   const dialect = new PostgresDialect({ pool: pool('kysely').on('connect', (client) => client.on('error', ignore)) })
   const databases = {
     drizzle: (await adapter('drizzle')).fromDrizzle(pool('drizzle')),
-    kysely: (await adapter('kysely')).fromKysely(new Kysely({ dialect })),
+    kysely: (await adapter('kysely')).fromKysely(new Kysely({ dialect, plugins: [new ParseJSONResultsPlugin()] })),
   }
   if (existsSync(new URL('generated', import.meta.url))) {
     const { PrismaPg } = await import('@prisma/adapter-pg')
@@ -29,4 +29,16 @@ export function executeInOrm(db, statement) {
   if (db.$executeRawUnsafe) return db.$executeRawUnsafe(statement)
   if (db.executeQuery) return db.executeQuery(CompiledQuery.raw(statement))
   return db.execute?.(statement)
+}
+
+/** The rows as a library returns them that parses each text which is JSON. */
+export function withParsedJson(rows) {
+  function parsed(value) {
+    try {
+      return JSON.parse(value)
+    } catch {
+      return value
+    }
+  }
+  return rows.map((row) => Object.fromEntries(Object.entries(row).map(([name, value]) => [name, parsed(value)])))
 }

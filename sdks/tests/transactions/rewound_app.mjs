@@ -3,6 +3,7 @@
 import { current, transaction } from 'crane-runtime'
 import pg from 'pg'
 import { z } from 'zod'
+import { withParsedJson } from './orms.mjs'
 import { settings, worker, write } from './world.mjs'
 
 const { sqlite } = await import(`${process.cwd()}/sqlite.mts`)
@@ -26,7 +27,7 @@ const databases = {
     ...file,
     query(db, sql, values) {
       noteStatement(sql)
-      return file.query(db, sql, values)
+      return withParsedJson(file.query(db, sql, values))
     },
   },
   'other.db': sqlite('other.db'),

@@ -9,7 +9,7 @@ import { CraneError } from '../errors.js'
 import type { Attempt } from './attempt.js'
 import { referenceOf } from './references.js'
 import type { Scope } from './scope.js'
-import type { Database } from './transaction-table.js'
+import { type Database, marked, unmarked } from './transaction-table.js'
 import type { MissingRow, TransactionRow } from './wire.js'
 
 // All workers must get the same answer, whatever their URLs are. A restart of PostgreSQL only costs another search.
@@ -17,8 +17,8 @@ const TABLE = `SELECT concat_ws(' ', extract(epoch FROM pg_postmaster_start_time
   'crane_transactions'::regclass::oid) AS name`
 const SQLITE_TABLE = "SELECT file AS name FROM pragma_database_list WHERE name = 'main'"
 // A result is left out and not cut, since the node could not recognize a part of a secret.
-const ROWS = `SELECT reference, CAST(created_at AS text) AS time,
-    CASE WHEN length(result) <= 500 THEN result END AS result
+const ROWS = `SELECT reference, ${marked('CAST(created_at AS text)')} AS time,
+    CASE WHEN length(result) <= 500 THEN ${marked('result')} END AS result
   FROM crane_transactions WHERE run_id = ? ORDER BY created_at`
 const RESULT_CHARACTERS = 100_000
 
@@ -77,9 +77,10 @@ function takeSearch(attempt: Attempt, call: string, table: string): Search | und
 /** The rows as an entry has them. The newest get their results first, since those are the ones that may be lost. */
 function reported(rows: SelectedRow[]): TransactionRow[] {
   let room = RESULT_CHARACTERS
-  const newestFirst = rows.reverse().map(({ reference, time, result }) => {
+  const newestFirst = rows.reverse().map((row) => {
+    const result = unmarked(row.result)
     room -= result?.length ?? 0
-    return { reference, created_at: time, result: room < 0 ? undefined : (result ?? undefined) }
+    return { reference: row.reference, created_at: unmarked(row.time)!, result: room < 0 ? undefined : result }
   })
   return newestFirst.reverse()
 }

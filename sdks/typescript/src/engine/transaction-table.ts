@@ -35,6 +35,9 @@ const CLAIM = `${INSERT} WHERE ${LIMITS} AND pg_try_advisory_xact_lock_shared(?:
   (SELECT nspname::text FROM pg_namespace JOIN pg_class ON relnamespace = pg_namespace.oid
     WHERE pg_class.oid = 'crane_transactions'::regclass) AS schema,
   current_setting('session_authorization') AS login, current_setting('role') AS role`
+// An adapter may parse whatever looks like JSON, as a plugin of Kysely does. With this in front, nothing looks so.
+const MARK = 'text:'
+const SELECT_RESULT = `SELECT ${marked('result')} AS result`
 const STORE = 'crane_transactions SET result = ? WHERE reference = ? AND result IS NULL'
 // Returns the user and the role that it replaces. OFFSET has them read first, and a new user resets the role.
 const BECOME = `SELECT login, role,
@@ -152,7 +155,7 @@ export class Row<C> {
     for (let start = 0; start < schemas.length && !this.#elsewhere; start += TABLES_PER_STATEMENT) {
       const selects = schemas
         .slice(start, start + TABLES_PER_STATEMENT)
-        .map((schema) => `SELECT result FROM ${quoted(schema)}.crane_transactions WHERE reference = ?`)
+        .map((schema) => `${SELECT_RESULT} FROM ${quoted(schema)}.crane_transactions WHERE reference = ?`)
       const row = await this.#first(db, selects.join(' UNION ALL '), ...selects.map(() => this.reference))
       this.#elsewhere ??= row
     }
@@ -161,9 +164,9 @@ export class Row<C> {
 
   /** The result in the row that `claim` has met. */
   async read(db: C): Promise<string | null> {
-    const sql = 'SELECT result FROM crane_transactions WHERE reference = ?'
+    const sql = `${SELECT_RESULT} FROM crane_transactions WHERE reference = ?`
     const row = this.#elsewhere ?? (await this.#first(db, sql, this.reference))
-    if (row) return row.result ?? null
+    if (row) return unmarked(row.result) ?? null
     throw new Transient(`${this.what} cannot read its row in crane_transactions; check the policies of that table`)
   }
 
@@ -265,6 +268,16 @@ export class Row<C> {
     if (Array.isArray(rows)) return rows
     throw new TypeError(`the method query of the database of ${this.what} has returned no array; return the rows`)
   }
+}
+
+/** The SQL that selects a text in a form which adapters leave alone. NULL stays NULL. */
+export function marked(expression: string): string {
+  return `'${MARK}' || ${expression}`
+}
+
+/** The text that `marked` has selected. */
+export function unmarked(selected: string | null | undefined): string | undefined {
+  return selected?.slice(MARK.length)
 }
 
 /** An identifier without any character that a library could take for a parameter. */
