@@ -42,6 +42,22 @@ def test_a_source_that_leads_to_a_full_database_queues_again_and_another_databas
     assert not late.is_waiting
 
 
+def test_a_permit_counts_again_after_its_last_wait_unless_it_is_released() -> None:
+    source = Source("book", 1, object())
+    parent, child, late = (requested(source) for _ in range(3))
+    with parent.aside():
+        with parent.aside():
+            assert waiting(child, late) == [False, True]
+        child.release()
+        assert not late.is_waiting
+        late.release()
+    assert (last := requested(source)).is_waiting
+    with parent.aside():
+        parent.release()
+    last.release()
+    assert not requested(source).is_waiting
+
+
 def test_a_holder_that_hangs_loses_its_permit() -> None:
     source, granted = Source("book", 1, object()), threading.Event()
     requested(source, 0.05)

@@ -16,6 +16,8 @@ const pool = new pg.Pool({ ...connection, max: 50 }).on('connect', (one) => one.
 const [orm, builder, client] = [drizzle(pool), new Kysely({ dialect: new PostgresDialect({ pool }) }), new Client()]
 
 const payout = worker.workflow('payout', { input: z.object({ text: z.string() }), run: ({ text }) => text })
+const enter = transaction('enter', pool, () => 'entered', { maxConnections: 1 })
+const entry = worker.workflow('entry', { input: z.object({}), run: () => enter() })
 const scan = worker.workflow('scan', { input: z.object({ page: z.any() }), run() {} })
 const listener = worker.workflow('listener', { input: z.object({}), run: (_, ctx) => ctx.signal('end') })
 const chat = worker.workflow('chat', {
@@ -42,6 +44,8 @@ const actions = {
     scan.start({ page: await client.upload(Buffer.from(text), { name: 'page.txt' }) }),
   start_in_task: (_, text) => new Promise((resolve) => setTimeout(() => resolve(payout.start({ text })))),
   run: (_, text) => payout.run({ text }),
+  run_entry: () => entry.run({}),
+  await_entry: async () => (await client.wait(await client.submit({ workflow: 'entry', input: {} }))).result,
   submit: (_, text) => client.submit({ workflow: 'payout', input: { text } }),
   submit_yaml: () => client.submit({ plan: 'steps:\n  - {id: nap, wait: {signal: go}}\n' }),
   run_plan: (_, name) => client.runPlan(name),

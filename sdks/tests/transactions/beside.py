@@ -44,6 +44,16 @@ def payout(text: str) -> str:
     return text
 
 
+@crane.transaction(pool.connection, max_connections=1)
+def enter(db: Any) -> str:
+    return "entered"
+
+
+@worker.workflow
+def entry() -> str:
+    return enter()
+
+
 @worker.workflow
 def scan(page: crane.File) -> None:
     pass
@@ -114,6 +124,10 @@ ACTIONS: dict[str, Callable[[Any, str], Any]] = {
     "start_in_task": lambda _, text: asyncio.create_task(payout.start_async(text)),
     "run": lambda _, text: payout.run(text),
     "run_async": lambda _, text: payout.run_async(text),
+    "run_entry": lambda *_: entry.run(),
+    "run_entry_async": lambda *_: entry.run_async(),
+    "await_entry": lambda *_: client.wait(client.submit(workflow="entry")).result,
+    "run_entry_in_thread": lambda *_: in_thread(entry.run),
     "submit": lambda _, text: client.submit(workflow="payout", input={"text": text}),
     "submit_async": lambda _, text: async_client.submit(workflow="payout", input={"text": text}),
     "submit_yaml": lambda _, __: client.submit("steps:\n  - {id: nap, wait: {signal: go}}\n"),

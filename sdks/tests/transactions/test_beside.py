@@ -150,6 +150,18 @@ def test_a_later_try_waits_for_the_same_run(shop: Shop) -> None:
         assert run["labels"] == {"customer": "acme", "team": "red", "started_by": case.id}
 
 
+def test_a_transaction_that_waits_for_a_run_leaves_its_permit_to_that_run(shop: Shop) -> None:
+    """The transaction of `entry` begins only while no other one counts."""
+    ways = {"run_entry": "", "await_entry": ""}
+    ways |= shop.choose({"run_entry_async": "async_psycopg", "run_entry_in_thread": "django"}, {})
+    cases = {line: shop.book([line], library=library) for line, library in ways.items()}
+    undone = shop.book(["run_entry"], library="undo")
+    for line, case in cases.items():
+        assert got(case) == {line: ["entered"]}
+        assert not case.events("step_failed")
+    assert got(undone, "failed") == {"run_entry": ["entered"]}
+
+
 def test_equal_requests_are_counted_in_any_order(shop: Shop) -> None:
     first = ["start a", "start b", "start a", "start_later 1h", "start_later 2h"]
     case = shop.book([*first, "conflict"], ["start_later 2h", "start_later 1h", "start b", "start c", *["start a"] * 3])

@@ -35,6 +35,7 @@ export class Permit {
   /** Whether it has its connection. */
   isConnected = false
   #queues: Queue[] = []
+  #asides = 0
   #onGrant: (() => void) | undefined
 
   /** One that `isUrgent` is served before the others. */
@@ -102,6 +103,16 @@ export class Permit {
   renew(): void {
     const holders = this.source.database?.holders
     if (holders?.has(this)) holders.set(this, performance.now() + this.ms)
+  }
+
+  /** It does not count while its holder waits for a run, which may need a permit. The result lets it count again. */
+  setAside(): () => void {
+    const queue = this.source.database
+    this.#asides++
+    if (queue?.holders.delete(this)) advance([queue])
+    return () => {
+      if (!--this.#asides && this.isIdentified && !this.isWaiting) queue?.holders.set(this, performance.now() + this.ms)
+    }
   }
 
   /** Gives it back, or ends its wait. A second call does nothing. */

@@ -27,7 +27,7 @@ export async function undoOnce<C>(
   { database, source }: Target<C>,
   what: string,
   { reference, runId, tenant, attempt, deadline, signal, logger }: ToolContext,
-  fn: (db: C) => unknown,
+  fn: (db: C, permit: Permit) => unknown,
 ): Promise<void> {
   const timeoutMs = Math.min(Math.max(deadline - Date.now(), 1), LONGEST_TIMER_MS)
   // Without earlier habits, no try is lost to a change of the role.
@@ -51,7 +51,7 @@ export async function undoOnce<C>(
     if (!claim) throw (await row.read(db)) === null ? row.endedEarly() : new Rollback(undefined)
     hasCalled = true
     await write(db, row, claim, async () => {
-      await fn(db)
+      await fn(db, permit)
       return 'null'
     })
     checkTime()

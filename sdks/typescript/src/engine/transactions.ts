@@ -66,7 +66,7 @@ export class Transaction<C> {
     readonly scope: Scope,
     reference: string,
     readonly target: Target<C>,
-    readonly fn: (db: C) => unknown,
+    readonly fn: (db: C, permit: Permit) => unknown,
   ) {
     const { request } = scope.call!
     const what = `transaction "${request.target}"`
@@ -196,7 +196,8 @@ export class Transaction<C> {
     // One commit may be lost on its way. If the next is lost too, the commit itself seems to end the connection.
     if (this.#lostCommits.length > 1) throw this.#lostCommits.at(-1)
     try {
-      return await write(db, row, claim, async () => this.scope.call!.request.body!.write(await this.fn(db)))
+      const call = async () => this.scope.call!.request.body!.write(await this.fn(db, this.#permit))
+      return await write(db, row, claim, call)
     } catch (error) {
       if (!(error instanceof InvalidOutput)) throw error
       throw new Permanent(`cannot record the output of ${row.what}, so it is rolled back: ${error.reason}`)

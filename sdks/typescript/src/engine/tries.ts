@@ -4,9 +4,11 @@
 // them finds the try here: requests to Crane, and statements on other connections.
 
 import { AsyncLocalStorage } from 'node:async_hooks'
+import { clientObserver } from '../http/caller.js'
 import { storage } from '../support/context.js'
 import { usersPlace } from '../support/frames.js'
 import { currentScope, currentTool } from './scope.js'
+import type { Permit } from './transaction-permits.js'
 import { warn, type WarningKind } from './warnings.js'
 
 const tries = new AsyncLocalStorage<Try>()
@@ -23,6 +25,7 @@ export class Try {
   constructor(
     readonly what: string,
     readonly reference: string | undefined,
+    readonly permit: Permit | undefined,
   ) {}
 
   /** The name of a request, with its number among the equal ones of this try. */
@@ -43,8 +46,13 @@ export class Try {
 }
 
 /** Calls a transaction's function. It has no `reference` if it runs unprotected, as outside of workflows. */
-export async function inTry(what: string, reference: string | undefined, fn: () => unknown): Promise<unknown> {
-  const own = new Try(what, reference)
+export async function inTry(
+  what: string,
+  reference: string | undefined,
+  permit: Permit | undefined,
+  fn: () => unknown,
+): Promise<unknown> {
+  const own = new Try(what, reference, permit)
   try {
     return await tries.run(own, fn)
   } finally {
@@ -62,4 +70,9 @@ export function currentTry(): Try | undefined {
   const own = tries.getStore()
   // A library may call back another task's code in this context.
   return own?.reference && own.task === storage.getStore() ? own : undefined
+}
+
+clientObserver.onWait = () => {
+  const own = currentTry()
+  return own?.isOpen ? own.permit?.setAside() : undefined
 }

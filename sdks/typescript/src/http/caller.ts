@@ -19,8 +19,13 @@ export interface CallerContext {
   caller(): Caller
 }
 
-/** Is told of each request of Crane's client, before it is sent. */
-export const clientObserver: { onRequest?: () => void } = {}
+/** Is told what Crane's client does. */
+export const clientObserver: {
+  /** Comes before each request. */
+  onRequest?: () => void
+  /** Comes before a wait for a run, in a stream or in a request with `wait`. Its result is called afterwards. */
+  onWait?: () => (() => void) | undefined
+} = {}
 
 /** The task that the calling code belongs to. */
 export function caller(): Caller | undefined {

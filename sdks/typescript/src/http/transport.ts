@@ -65,6 +65,7 @@ export class Transport {
     const task = this.#caller()
     for (let failures = 0; ; failures++) {
       const node = this.#nodeFor(task, failures)
+      const endWait = /[?&]wait=/.test(path) ? clientObserver.onWait?.() : undefined
       try {
         return await askCrane(node, request, Boolean(task))
       } catch (error) {
@@ -84,6 +85,8 @@ export class Transport {
         const ms = Math.max(backoff(failures), error instanceof ApiError ? error.retryAfterMs : 0)
         if (!(isSafe || hadNoEffect) || performance.now() + ms > giveUp) throw error
         await pause(ms, signal)
+      } finally {
+        endWait?.()
       }
     }
   }
@@ -100,6 +103,7 @@ export class Transport {
       const headers: Record<string, string> = { accept: 'text/event-stream', 'last-event-id': String(after) }
       if (isMinimal) headers.prefer = 'return=minimal'
       const request = { method: 'GET', path, headers, signal, timeoutMs: STREAM_MS }
+      const endWait = clientObserver.onWait?.()
       try {
         const pieces = await node.stream(request)
         // Only the status 204 marks the end: a run that was retried has events behind a terminal one.
@@ -116,6 +120,8 @@ export class Transport {
         this.failed(node, error as Error)
         if (error instanceof StaleToken) giveUp = Math.min(giveUp, performance.now() + this.retryForMs)
         if (!waits && failures + 1 >= this.nodes.length && performance.now() > giveUp) throw error
+      } finally {
+        endWait?.()
       }
       if (failures) await pause(backoff(failures), signal)
     }

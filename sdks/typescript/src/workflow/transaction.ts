@@ -7,7 +7,7 @@ import type { Recorded } from '../engine/recorded-outputs.js'
 import { referenceOf } from '../engine/references.js'
 import { currentScope, currentTool } from '../engine/scope.js'
 import { transact } from '../engine/transaction-parts.js'
-import { Source } from '../engine/transaction-permits.js'
+import { type Permit, Source } from '../engine/transaction-permits.js'
 import type { Database } from '../engine/transaction-table.js'
 import { undoOnce } from '../engine/transaction-undos.js'
 import { Transaction } from '../engine/transactions.js'
@@ -70,7 +70,8 @@ export function transaction(
     if (isInTransaction()) {
       throw new Permanent(`${what} begins inside an open transaction, but needs its own; end that one first`)
     }
-    const work = (reference?: string) => (db: unknown) => inTry(what, reference, () => fn(db, ...args))
+    const work = (reference?: string) => (db: unknown, permit?: Permit) =>
+      inTry(what, reference, permit, () => fn(db, ...args))
     const context = currentTool()?.context
     if (context && servedSteps.get(context) === name) return undoOnce(target, what, context, work(context.reference))
     const scope = currentScope()

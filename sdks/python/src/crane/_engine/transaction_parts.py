@@ -69,11 +69,13 @@ async def check_room(connection: Connection, permit: Permit) -> None:
         raise NoRoom
 
 
-async def write(connection: Connection, row: Row, function: Callable[[Any], Any], encode: Callable[[Any], str]) -> str:
+async def write(
+    connection: Connection, permit: Permit, row: Row, function: Callable[[Any], Any], encode: Callable[[Any], str]
+) -> str:
     """Calls the function, and stores its encoded value in the claimed row."""
     try:
         try:
-            with in_try(row, connection.driver):
+            with in_try(row, connection.driver, permit):
                 value = await connection.call(function)
             result = encode(value)
         except Exception:

@@ -13,8 +13,9 @@ import os
 import threading
 import time
 from collections import OrderedDict
-from collections.abc import Callable, Hashable
+from collections.abc import Callable, Generator, Hashable
 from concurrent import futures
+from contextlib import contextmanager
 
 from .._support.detached import start_timer
 
@@ -53,6 +54,7 @@ class Permit:
         self.on_grant: Callable[[], object] | None = None
         self.keys: list[Hashable] = []
         """The queues in which it waits or counts."""
+        self._asides = 0
 
     @property
     def is_waiting(self) -> bool:
@@ -104,6 +106,23 @@ class Permit:
         with _lock:
             if (queue := _queues.get(self.source.database)) and self in queue.holders:
                 queue.holders[self] = time.monotonic() + self.seconds
+
+    @contextmanager
+    def aside(self) -> Generator[None, None, None]:
+        """It does not count while its holder waits for a run, which may need a permit. Then it counts again at once."""
+        with _lock:
+            self._asides += 1
+            if queue := _queues.get(self.source.database):
+                queue.holders.pop(self, None)
+            granted = _advance([self.source.database])
+        _notify(granted)
+        try:
+            yield
+        finally:
+            with _lock:
+                self._asides -= 1
+                if not self._asides and self.is_identified and not self.is_waiting:
+                    _queues.setdefault(self.source.database, _Queue()).holders[self] = time.monotonic() + self.seconds
 
     def release(self) -> None:
         """Gives it back, or ends its wait. A second call does nothing."""

@@ -86,7 +86,7 @@ class TransactionUndo:
             await check_room(connection, permit)
             # Even the first attempt may repeat an undo from before a retry of the run.
             if await row.claim(connection, may_exist=True):
-                await write(connection, row, function, lambda _: "null")
+                await write(connection, permit, row, function, lambda _: "null")
                 return self._check_time()
             connection.discard()
             if await row.read(connection) is None:

@@ -167,7 +167,7 @@ class Transaction:
         # One commit may be lost on its way. If the next is lost too, the commit itself seems to end the connection.
         if len(self._lost_commits) > 1:
             raise self._lost_commits[-1]
-        result = await write(connection, self._row, function, self._result)
+        result = await write(connection, self._permit, self._row, function, self._result)
         with self._lock:
             self._check_time()
             self._is_settled, self._committing = False, result

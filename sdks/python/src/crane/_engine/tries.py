@@ -8,13 +8,15 @@ import logging
 import threading
 from collections import Counter
 from collections.abc import Generator
-from contextlib import contextmanager
+from contextlib import AbstractContextManager, contextmanager, nullcontext
 from contextvars import ContextVar
 from typing import Any
 
+from .._http.long_waits import Observer
 from .._support import frames
 from . import warnings
 from .scope import current
+from .transaction_permits import Permit
 from .transaction_table import Row
 
 log = logging.getLogger("crane")
@@ -26,13 +28,14 @@ current_try = ContextVar["Try | None"]("crane_try", default=None)
 class Try:
     """One call of a transaction's function."""
 
-    def __init__(self, row: Row, driver: object) -> None:
+    def __init__(self, row: Row, driver: object, permit: Permit) -> None:
         self.what = row.what
         self.reference = row.reference
         self.scope = current.get()
         """The attempt of the step. An undo has none."""
         self.driver = driver
         """The driver's connection that has the transaction, until the function ends."""
+        self.permit = permit
         self._counts = Counter[str]()
         self._warned: set[str] = set()
         self._lock = threading.Lock()
@@ -57,14 +60,22 @@ class Try:
 
 
 @contextmanager
-def in_try(row: Row, driver: object) -> Generator[None, None, None]:
+def in_try(row: Row, driver: object, permit: Permit) -> Generator[None, None, None]:
     """Surrounds a call of the function, whose transaction is on the connection `driver`."""
-    token = current_try.set(own := Try(row, driver))
+    token = current_try.set(own := Try(row, driver, permit))
     try:
         yield
     finally:
         own.driver = None
         current_try.reset(token)
+
+
+def _around_wait() -> AbstractContextManager[None]:
+    own = current_try.get()
+    return own.permit.aside() if own and own.driver else nullcontext()
+
+
+Observer.around_wait = _around_wait
 
 
 def carry(work: Any, /) -> None:

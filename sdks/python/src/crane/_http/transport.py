@@ -12,6 +12,7 @@ from .caller import Caller, caller
 from .channel import Channel
 from .connection import backoff
 from .endpoint import Endpoint
+from .long_waits import Observer, around_request
 from .outages import is_foreign, recognized, unrecognized
 from .response import Response
 
@@ -113,7 +114,8 @@ class Transport:
         while True:
             node = self._node_for(task, failures)
             try:
-                data, response = await self._request_once(node, method, path, body, headers, deadline)
+                with around_request(path):
+                    data, response = await self._request_once(node, method, path, body, headers, deadline)
                 if task or not response.is_of_node:
                     recognized(node, method, path, response, data, needs_header=bool(task))
                 return data, response.headers
@@ -179,12 +181,13 @@ class Transport:
                 if "event-stream" not in response.headers.get("content-type", "") or response.encoding:
                     raise unrecognized(node, response)
                 give_up, rest = math.inf, b""
-                while data := await _read(channel, response, deadline, _STREAM_SECONDS):
-                    *frames, rest = (rest + data).split(b"\n\n")
-                    for frame in map(_fields, frames):
-                        if b"id" in frame:
-                            after, failures = int(frame[b"id"]), 0
-                        yield frame
+                with Observer.around_wait():
+                    while data := await _read(channel, response, deadline, _STREAM_SECONDS):
+                        *frames, rest = (rest + data).split(b"\n\n")
+                        for frame in map(_fields, frames):
+                            if b"id" in frame:
+                                after, failures = int(frame[b"id"]), 0
+                            yield frame
             except Error as error:
                 _check(deadline)
                 self.failed(node, error)
