@@ -267,7 +267,8 @@ def test_a_write_through_another_connection_warns(shop: Shop) -> None:
     for way, case in {way: shop.book([f"{way[0]} {INSERT}"], library=way[1]) for way in ways}.items():
         messages = warned(case, WRITE)
         assert len(messages) == 1, (way, messages)
-        assert messages[0].startswith('transaction "book" writes through another connection at ')
+        assert messages[0].startswith('transaction "book" writes through another connection')
+        assert "node_modules" not in messages[0], (way, messages)
         assert "drizzle" in way or re.search(r"beside\.(py|mjs):\d+", messages[0]), (way, messages)
 
 

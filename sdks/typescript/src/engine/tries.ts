@@ -6,10 +6,12 @@
 import { AsyncLocalStorage } from 'node:async_hooks'
 import { clientObserver } from '../http/caller.js'
 import { storage } from '../support/context.js'
-import { usersPlace } from '../support/frames.js'
+import { callers, ownerOf, placeOf } from '../support/frames.js'
 import { currentScope, currentTool } from './scope.js'
 import type { Permit } from './transaction-permits.js'
 import { warn, type WarningKind } from './warnings.js'
+
+const FRAMES = 30
 
 const tries = new AsyncLocalStorage<Try>()
 
@@ -35,9 +37,12 @@ export class Try {
     return `${name}.${number}`
   }
 
-  /** Warns of what the function does, once for each place. An undo can only log that. */
-  warn(kind: WarningKind, action: string, advice: string, place = usersPlace()): void {
-    const [scope, message] = [currentScope(), `${this.what} ${action} at ${place}, ${advice}`]
+  /** Warns of what the function does, once for each place that the frames show. An undo can only log that. */
+  warn(kind: WarningKind, action: string, advice: string, frames = callers(Try.prototype.warn, FRAMES)): void {
+    // A library that runs a query when it is awaited, as Drizzle does, has no frame of the user above it.
+    const frame = frames.find((one) => ownerOf(one) === 'user')
+    const place = frame ? ` at ${placeOf(frame)}` : ''
+    const [scope, message] = [currentScope(), `${this.what} ${action}${place}, ${advice}`]
     if (scope?.isOver || this.#warned?.has(message)) return
     ;(this.#warned ??= new Set()).add(message)
     if (scope) warn(scope, kind, message)

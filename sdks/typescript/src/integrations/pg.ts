@@ -6,7 +6,7 @@ import { currentTry } from '../engine/tries.js'
 import { noteQuery } from '../engine/unrecorded-reads.js'
 import type { Invocation } from '../support/callables.js'
 import { storage } from '../support/context.js'
-import { callers, fileOf, usersPlace } from '../support/frames.js'
+import { callers, fileOf } from '../support/frames.js'
 import { isWrite } from '../support/sql.js'
 
 const CLASSES = /node_modules[\\/](pg[\\/]lib[\\/](native[\\/])?client|pg-pool[\\/]index)\.js$/
@@ -46,5 +46,5 @@ function checkWrite({ self, args: [query], wrapper }: Invocation, task: object):
   if (!own?.isOpen || owners.get(client) === task || !isWrite(text)) return
   const frames = callers(wrapper, FRAMES)
   if (frames.some((frame) => POOL.test(fileOf(frame)))) return
-  own.warn('write_beside_transaction', 'writes through another connection', ADVICE, usersPlace(frames))
+  own.warn('write_beside_transaction', 'writes through another connection', ADVICE, frames)
 }
