@@ -10,6 +10,8 @@ from typing import Any
 import django.conf
 import django.db.transaction
 import psycopg
+import psycopg2
+import psycopg_pool
 import pytest
 from django.db import models
 from kit import eventually
@@ -98,7 +100,19 @@ def test_djangos_models_and_hooks_work_but_not_inside_atomic(file: Path) -> None
         with django.db.transaction.atomic():
             return Entry.objects.create(claim=claim).pk
 
+    @crane.transaction("default", retry=3)
+    def rehearse(db: Any, is_nested: bool, goes_on: bool) -> None:
+        with django.db.transaction.atomic(savepoint=is_nested):
+            Entry.objects.create(claim="rehearsal")
+            django.db.transaction.set_rollback(True)
+        if goes_on:
+            Entry.objects.count()
+
     def flow() -> int:
+        rehearse(True, True)
+        for goes_on in (False, True):
+            with pytest.raises(crane.Permanent, match="has called set_rollback"):
+                rehearse(False, goes_on)
         with django.db.transaction.atomic(), pytest.raises(crane.Permanent, match="inside an open transaction"):
             book("hotel")
         return book("taxi")
@@ -121,6 +135,20 @@ def test_sqlite3_commits_no_half(file: Path, way: str) -> None:
     with pytest.raises(crane.Permanent, match="must not be ended"):
         run(lambda: book())
     assert claims(file) == []
+
+
+def test_a_session_that_the_function_begins_again_fails_at_once(file: Path) -> None:
+    attempts: list[int] = []
+
+    @crane.transaction(create_engine(f"sqlite:///{file}"), retry=3)
+    def book(db: Session) -> None:
+        attempts.append(crane.current().attempt)
+        with db.begin():
+            db.add(Booking(claim="taxi"))
+
+    with pytest.raises(crane.Permanent, match="begin_nested"):
+        run(lambda: book())
+    assert (attempts, claims(file)) == ([1], [])
 
 
 def test_a_session_that_the_function_closes_writes_nothing(file: Path) -> None:
@@ -146,6 +174,31 @@ def test_an_open_transaction_is_refused_and_left_alone(office: Office, file: Pat
         assert lite.in_transaction and session.in_transaction() and server.info.transaction_status.name == "INTRANS"
     with pytest.raises(crane.Permanent, match="without AUTOCOMMIT"):
         crane.transaction(create_engine(office.postgres.url, isolation_level="AUTOCOMMIT"))(lambda db: None)()
+
+
+@pytest.mark.parametrize(("language", "dialect"), [("python", "postgresql")])
+def test_psycopg_may_have_raw_cursors_and_come_from_getconn_but_not_be_version_2(office: Office) -> None:
+    url = office.postgres.url.replace("crane@", "psycopg@")
+
+    @crane.transaction(lambda: psycopg.AsyncConnection.connect(url, cursor_factory=psycopg.AsyncRawCursor), retry=1)
+    async def echo_async(db: Any, number: int) -> int:
+        return (await (await db.execute("SELECT $1::int", [number])).fetchone())[0]
+
+    async def flow() -> int:
+        return await echo_async(7)
+
+    assert run(flow) == 7
+    with psycopg_pool.ConnectionPool(url, min_size=1, kwargs={"cursor_factory": psycopg.RawCursor}) as pool:
+
+        @crane.transaction(pool.getconn, retry=1)
+        def echo(db: Any, number: int) -> int:
+            return db.execute("SELECT $1::int", [number]).fetchone()[0]
+
+        assert (run(lambda: echo(1)), pool.get_stats()["pool_available"]) == (1, 1)
+        with pytest.raises(TypeError, match=r"pool\.connection"):
+            crane.transaction(pool)(lambda db: None)
+    with pytest.raises(crane.Permanent, match="of psycopg2; use version 3"):
+        crane.transaction(lambda: psycopg2.connect(url))(lambda db: None)()
 
 
 def test_a_repeat_gets_its_type_from_the_row_without_validating_it_again(file: Path) -> None:

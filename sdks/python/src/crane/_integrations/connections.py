@@ -7,7 +7,7 @@ import re
 import socket
 import sys
 from collections.abc import Awaitable, Callable, Generator, Sequence
-from contextlib import AbstractContextManager, AsyncExitStack, ExitStack, closing, contextmanager, suppress
+from contextlib import AbstractContextManager, AsyncExitStack, ExitStack, closing, contextmanager, nullcontext, suppress
 from importlib import import_module
 from typing import Any, NoReturn
 
@@ -15,14 +15,15 @@ from .._engine.transaction_errors import Commit
 from .._engine.transaction_permits import Source
 from .._engine.transaction_table import Habits
 from .._errors import Permanent
+from .transaction_guards import without_begin, without_rollback_mark
 
 _Rows = Sequence[Sequence[Any]]
 
 _PARAMETER = re.compile(r"(?<!:):(\w+)")
 _ASYNC_SQLALCHEMY = "sqlalchemy.ext.asyncio"
 _ADVICE = (
-    "use an engine or a sessionmaker of SQLAlchemy, the alias of a database of Django, or a function that returns a "
-    "new connection of psycopg or sqlite3"
+    "use an engine or a sessionmaker of SQLAlchemy, the alias of a database of Django, `pool.connection` of a pool of "
+    "psycopg 3, or a function that returns a new connection of psycopg 3 or sqlite3"
 )
 
 _enclosing = contextvars.ContextVar["Connection | None"]("crane_transaction", default=None)
@@ -104,6 +105,8 @@ class Connection:
         self._stack = AsyncExitStack()
         self._cleanup = self._stack.enter_context(ExitStack())
         """What is undone last."""
+        self._library_guard: Callable[[], AbstractContextManager[None]] = nullcontext
+        """Explains a mistake that is special to one library."""
         self._flush: Callable[[], Any] = lambda: None
         self._interrupt: Callable[[], object] = lambda: None
         self._socket: socket.socket | None = None
@@ -155,7 +158,7 @@ class Connection:
         self.has_called = True
         token = _enclosing.set(self)
         try:
-            with self._guard():
+            with self._guard(), self._library_guard():
                 value = await self._done(function(self._handle))
         finally:
             _enclosing.reset(token)
@@ -174,6 +177,7 @@ class Connection:
         database = self._database
         if database.alias is not None:
             return self._begin_django(database.alias)
+        self._pool = getattr(database.make, "__self__", None)
         made = await self._done(database.make())
         # A pool lends its connection through a context manager, and takes it back itself.
         if is_lent := not hasattr(made, "commit") and (hasattr(made, "__enter__") or hasattr(made, "__aenter__")):
@@ -189,9 +193,17 @@ class Connection:
             # With autocommit=False it is always in a transaction, which in one from a pool is as good as new.
             is_new = getattr(made, "autocommit", None) is False and (is_lent or not made.total_changes)
             begin, is_idle = self._begin_sqlite, is_new or not made.in_transaction
+        elif _is(made, "psycopg2.extensions", "connection"):
+            advice = "use version 3, whose package is psycopg, or pass an engine of SQLAlchemy, which may use psycopg2"
+            raise Permanent(f"the database of {database.what} has returned a connection of psycopg2; {advice}")
         else:
             database.check_kind(database.is_async or inspect.isawaitable(made))
             raise Permanent(f"the database of {database.what} has returned a {type(made).__name__}; {_ADVICE}")
+        # This comes from `pool.getconn`, and closing it would not free its place in the pool.
+        pool: Any = getattr(made, "_pool", None)
+        if is_idle and not is_lent and _is(pool, "psycopg_pool.base", "BasePool"):
+            self._stack.push_async_callback(lambda: self._done(pool.putconn(made)))
+            is_lent = True
         database.check_kind(hasattr(made, "__aenter__"))
         database.check_idle(is_idle)
         if not is_lent:
@@ -218,6 +230,7 @@ class Connection:
             raise Permanent(f"the engine of {self._database.what} commits each statement; use one without AUTOCOMMIT")
         self._execute, self._flush = execute, session.flush
         self._guard = lambda: self._without_ends(plain, connection)
+        self._library_guard = lambda: without_begin(plain, self._database.what)
         if not plain.twophase and hasattr(connection, "_commit_impl"):
             self._follow_commit(connection)
         if self.is_sqlite and not driver.in_transaction:
@@ -251,12 +264,20 @@ class Connection:
         if len(connection.atomic_blocks) == 1:
             connection.on_commit(self._confirm)
         self._use_cursors(connection.cursor)
+        self._library_guard = lambda: without_rollback_mark(connection, self._database.what)
 
     async def _begin_psycopg(self, connection: Any) -> None:
         self._attach("postgresql", connection)
         self._stack.push(self._confirm)
         await self._enter(connection.transaction())
-        self._use_cursors(lambda: connection.cursor(row_factory=sys.modules["psycopg.rows"].tuple_row))
+        psycopg, rows = sys.modules["psycopg"], sys.modules["psycopg.rows"].tuple_row
+        # A raw cursor takes no named parameters.
+        raw = tuple(getattr(psycopg, name, ()) for name in ("RawCursor", "AsyncRawCursor"))
+        if isinstance(factory := connection.cursor_factory, type) and issubclass(factory, raw):
+            plain = psycopg.AsyncCursor if self._database.is_async else psycopg.Cursor
+            self._use_cursors(lambda: plain(connection, row_factory=rows))
+        else:
+            self._use_cursors(lambda: connection.cursor(row_factory=rows))
 
     async def _begin_sqlite(self, connection: Any) -> None:
         async def execute(statement: str, values: dict[str, object]) -> _Rows:
