@@ -12,7 +12,7 @@ from contextlib import AbstractContextManager, contextmanager, nullcontext
 from contextvars import ContextVar
 from typing import Any
 
-from .._http.long_waits import Observer
+from .._http.long_waits import observer
 from .._support import frames
 from . import warnings
 from .scope import current
@@ -75,7 +75,7 @@ def _around_wait() -> AbstractContextManager[None]:
     return own.permit.aside() if own and own.driver else nullcontext()
 
 
-Observer.around_wait = _around_wait
+observer.around_wait = _around_wait
 
 
 def carry(work: Any, /) -> None:

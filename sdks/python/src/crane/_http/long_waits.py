@@ -7,12 +7,15 @@ from contextlib import AbstractContextManager, nullcontext
 _WAIT = re.compile(r"[?&]wait=")
 
 
-class Observer:
-    """A higher layer replaces its member."""
+class _Observer:
+    def __init__(self) -> None:
+        self.around_wait: Callable[[], AbstractContextManager[None]] = nullcontext
 
-    around_wait: Callable[[], AbstractContextManager[None]] = nullcontext
+
+observer = _Observer()
+"""A higher layer replaces its member."""
 
 
 def around_request(path: str) -> AbstractContextManager[None]:
     """Surrounds a request, which may be such a wait."""
-    return Observer.around_wait() if _WAIT.search(path) else nullcontext()
+    return observer.around_wait() if _WAIT.search(path) else nullcontext()

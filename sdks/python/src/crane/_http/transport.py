@@ -12,7 +12,7 @@ from .caller import Caller, caller
 from .channel import Channel
 from .connection import backoff
 from .endpoint import Endpoint
-from .long_waits import Observer, around_request
+from .long_waits import around_request, observer
 from .outages import is_foreign, recognized, unrecognized
 from .response import Response
 
@@ -181,7 +181,7 @@ class Transport:
                 if "event-stream" not in response.headers.get("content-type", "") or response.encoding:
                     raise unrecognized(node, response)
                 give_up, rest = math.inf, b""
-                with Observer.around_wait():
+                with observer.around_wait():
                     while data := await _read(channel, response, deadline, _STREAM_SECONDS):
                         *frames, rest = (rest + data).split(b"\n\n")
                         for frame in map(_fields, frames):
