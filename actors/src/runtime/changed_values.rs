@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use crane_core::tool::ToolCatalog;
-use crane_core::value_classes::ValueClasses;
+use crane_core::warning::value_classes::ValueClasses;
 use crane_core::warning::{Warning, WarningKind};
 use crane_core::{RunId, StepIndex};
 use crane_store::ClusterFeature;

@@ -1,4 +1,4 @@
-//! What a node tells the others about its [suspects](crane_core::suspects), since one worker runs the tasks of all
+//! What a node tells the others about its [suspects](crane_core::quarantine::suspects), since one worker runs the tasks of all
 //! nodes. Nodes of different releases exchange these types as JSON, so fields may only be added.
 
 use std::cmp::Reverse;

@@ -54,7 +54,7 @@ pub struct IdentifiedSender {
     /// The warning of a sender whose data arrives changed. The run gets this too.
     pub changed_value: Option<Arc<str>>,
     /// The classes that its data had. The run gets these too.
-    pub classes: Option<crate::value_classes::ValueClasses>,
+    pub classes: Option<crate::warning::value_classes::ValueClasses>,
 }
 
 impl Sender {

@@ -56,8 +56,6 @@ pub mod schedule;
 pub mod score;
 #[cfg(test)]
 mod stopwatch;
-#[doc(hidden)]
-pub mod suspects;
 pub mod tenant;
 pub mod text;
 pub mod time;
@@ -65,8 +63,6 @@ pub mod tool;
 pub mod trace;
 mod url;
 pub mod usage;
-#[doc(hidden)]
-pub mod value_classes;
 pub mod warning;
 pub mod workflow;
 

@@ -14,6 +14,11 @@
 //! until the next one restarts, and only a crash during its trial is blamed on it. A run is *accused* if one more such
 //! crash would fail it as `poisoned`. An accused run restarts last, so that the node first has to survive all other
 //! runs, and any kills from outside.
+//!
+//! The module `suspects` does the like for a task that keeps killing its worker.
+
+#[doc(hidden)]
+pub mod suspects;
 
 use std::cmp::Reverse;
 use std::time::Duration;

@@ -7,6 +7,9 @@
 //!   tools_unrecorded, calls_unmatched, value_changed ───────┘
 //! ```
 
+#[doc(hidden)]
+pub mod value_classes;
+
 use std::borrow::Cow;
 use std::sync::Arc;
 

@@ -5,7 +5,6 @@ use std::collections::HashMap;
 
 use crane_core::{Timestamp, limits};
 
-use super::TaskQueues;
 use crate::tasks::messages::{Dismissal, TIMED};
 
 /// When sessions were dismissed. They are remembered for the runs that are loaded later.
@@ -17,7 +16,7 @@ pub(super) struct Dismissed {
 }
 
 impl Dismissed {
-    fn add(&mut self, dismissal: &Dismissal, now: Timestamp) {
+    pub(super) fn add(&mut self, dismissal: &Dismissal, now: Timestamp) {
         if self.by_name.len() >= limits::DISMISSED_SESSIONS {
             let latest = |known: &[(_, Timestamp)]| known.iter().map(|(_, at)| *at).max();
             let oldest = self.by_name.values().map(|known| latest(known)).min();
@@ -46,27 +45,10 @@ impl Dismissed {
             .map(|(_, at)| *at)
             .max()
     }
-}
 
-impl TaskQueues {
     /// Whether a session was dismissed so recently that its requests may still be in flight.
-    pub(super) fn is_dismissed(&self, session: &str, now: Timestamp) -> bool {
-        let at = self.dismissed.at(session);
+    pub(super) fn is_recent(&self, session: &str, now: Timestamp) -> bool {
+        let at = self.at(session);
         at.is_some_and(|at| now.since(at) < limits::TASK_LEASE)
-    }
-
-    /// Ends the polls of dead sessions. The next sweep finds their tasks lost.
-    pub(crate) fn dismiss(&mut self, dismissal: &Dismissal, now: Timestamp) {
-        self.dismissed.add(dismissal, now);
-        for (id, session) in &mut self.sessions {
-            if self.dismissed.at(id) == Some(now) {
-                (
-                    session.last_poll.open_until,
-                    session.last_poll.cut_at,
-                    session.remote,
-                ) = (None, Some(now), None);
-                session.changed.notify_waiters();
-            }
-        }
     }
 }

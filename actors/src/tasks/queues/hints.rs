@@ -120,7 +120,7 @@ impl TaskQueues {
     /// Whether a session has closed, or was dismissed lately.
     pub(crate) fn has_ended(&self, id: &SessionId, now: Timestamp) -> bool {
         let session = self.sessions.get(id);
-        session.is_some_and(|session| session.is_closing) || self.is_dismissed(id, now)
+        session.is_some_and(|session| session.is_closing) || self.dismissed.is_recent(id, now)
     }
 
     pub(crate) fn overtake(&mut self, poll: &PollId, number: i64, now: Timestamp) {

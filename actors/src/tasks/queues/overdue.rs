@@ -142,6 +142,6 @@ impl TaskQueues {
     pub(super) fn has_lost_lease(&self, id: &SessionId, lease: Duration, now: Timestamp) -> bool {
         self.sessions.get(id).is_none_or(|session| {
             now.since(session.seen_at.max(self.awake_since)) >= lease + session.delay()
-        }) || self.is_dismissed(id, now)
+        }) || self.dismissed.is_recent(id, now)
     }
 }

@@ -8,7 +8,7 @@ use std::collections::{BTreeSet, HashMap, HashSet};
 use std::sync::Arc;
 use std::time::Duration;
 
-use crane_core::suspects::Company;
+use crane_core::quarantine::suspects::Company;
 use crane_core::{NodeName, ShardId, Timestamp, ToolName, limits};
 use tokio::sync::Notify;
 
@@ -18,7 +18,9 @@ use super::hints::Remote;
 use super::roster::SessionCode;
 use super::routes::Route;
 use super::task::Task;
-use crate::tasks::messages::{PollId, ServedTool, SessionId, StopReason, TaskToken, WorkerUpdate};
+use crate::tasks::messages::{
+    Dismissal, PollId, ServedTool, SessionId, StopReason, TaskToken, WorkerUpdate,
+};
 use crate::tasks::relay::Offers;
 use crate::tasks::token::{TaskId, TaskSeal};
 
@@ -284,6 +286,21 @@ impl Session {
 }
 
 impl TaskQueues {
+    /// Ends the polls of dead sessions. The next sweep finds their tasks lost.
+    pub(crate) fn dismiss(&mut self, dismissal: &Dismissal, now: Timestamp) {
+        self.dismissed.add(dismissal, now);
+        for (id, session) in &mut self.sessions {
+            if self.dismissed.at(id) == Some(now) {
+                (
+                    session.last_poll.open_until,
+                    session.last_poll.cut_at,
+                    session.remote,
+                ) = (None, Some(now), None);
+                session.changed.notify_waiters();
+            }
+        }
+    }
+
     pub(crate) fn has_room_for(&self, session: &SessionId) -> bool {
         self.sessions.len() < limits::WORKER_SESSIONS || self.sessions.contains_key(session)
     }
@@ -319,7 +336,7 @@ impl TaskQueues {
         now: Timestamp,
     ) -> (i64, Duration, Vec<(TaskId, TaskToken)>) {
         // A poll of a dead worker may still have been on its way.
-        let is_dismissed = self.is_dismissed(&update.session, now);
+        let is_dismissed = self.dismissed.is_recent(&update.session, now);
         let session = self.sessions.entry(update.session.clone()).or_default();
         let noted = session.note(update, now);
         if is_dismissed {

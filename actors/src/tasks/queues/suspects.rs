@@ -1,4 +1,4 @@
-//! Keeps [suspects](crane_core::suspects) apart: tasks whose last attempt was lost with its worker.
+//! Keeps [suspects](crane_core::quarantine::suspects) apart: tasks whose last attempt was lost with its worker.
 //!
 //! The suspects of a tool and a worker group wait in a line, outside of the fair queue, so that no claim has to pass
 //! over them. Only the first is in the fair queue, for the sessions that run no suspect, and so are those whose
@@ -12,7 +12,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
-use crane_core::suspects::{Line, Role, Suspicion};
+use crane_core::quarantine::suspects::{Line, Role, Suspicion};
 use crane_core::{NodeName, Run, Timestamp, ToolName, limits};
 use tokio::sync::watch;
 

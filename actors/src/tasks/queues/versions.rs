@@ -55,7 +55,7 @@ impl TaskQueues {
             && !session.is_closing
             && !session.code.is_stopping
             && !session.is_for_replays()
-            && !self.is_dismissed(id, now)
+            && !self.dismissed.is_recent(id, now)
     }
 
     /// Makes the rosters agree with a session. That has to happen before it claims a task.

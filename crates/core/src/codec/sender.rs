@@ -7,7 +7,7 @@
 use std::sync::Arc;
 
 use crate::approvers::{IdentifiedSender, Sender};
-use crate::value_classes::ValueClasses;
+use crate::warning::value_classes::ValueClasses;
 
 const ALIAS: &str = "alias:";
 const CHANGED: &str = "changed:";

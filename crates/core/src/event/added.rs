@@ -202,7 +202,7 @@ pub enum AddedEvent {
     /// The data of the signal just received had these classes. A wait that gives one of them no type warns of that.
     SignalClassesNamed {
         /// The parts of the data that were not plain JSON.
-        classes: crate::value_classes::ValueClasses,
+        classes: crate::warning::value_classes::ValueClasses,
     },
     /// The run keeps the hash of its request, to refuse another request with its idempotency key. A run has this event if
     /// another run has started it with a key that the SDK made.

@@ -83,7 +83,7 @@ pub struct WorkflowEntry {
     /// The classes in the inputs of calls by name, which give a warning where their receiver declares no type.
     #[doc(hidden)]
     #[serde(skip_serializing_if = "Vec::is_empty")]
-    pub input_classes: Vec<crate::value_classes::InputClasses>,
+    pub input_classes: Vec<crate::warning::value_classes::InputClasses>,
     /// Whether the results that people have assumed fit their types.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub checked: Vec<CheckedResult>,

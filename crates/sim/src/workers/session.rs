@@ -13,8 +13,8 @@ use super::{Attempt, Program, Racer, biller, payer, task};
 use crate::checks::excuses::{self, Culprit};
 use crate::cluster::client::{items, run_id, text};
 use crate::cluster::http::{Broken, Request};
-use crate::faults::acts;
 use crate::world::conditions::{self, Condition};
+use crate::world::history::fault;
 use crate::world::scheduler::Process;
 use crate::world::{Global, below, ensure, now, one_in, setup, sleep};
 
@@ -53,7 +53,10 @@ impl Worker {
 
     /// Kills the worker from within one of its tasks.
     pub(super) async fn die<T>(&self) -> T {
-        acts::kill_process(&self.process);
+        let machine = self.process.machine;
+        fault(format_args!("w{machine} is killed by one of its tasks"));
+        excuses::grant(machine, 0);
+        self.process.kill();
         std::future::pending().await
     }
 

@@ -8,7 +8,7 @@ use crate::event::{AddedEvent, Event};
 use crate::ids::{Address, Seq, StepIndex};
 use crate::run::machine::context::Context;
 use crate::run::{Rejected, Run, Signal};
-use crate::value_classes::InputClasses;
+use crate::warning::value_classes::InputClasses;
 use crate::warning::{Warning, WarningKind};
 
 impl Run {

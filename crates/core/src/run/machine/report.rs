@@ -3,7 +3,7 @@
 //! An attempt that returns an output or an error follows the step's retry policy. The harder case is an attempt that
 //! ends without an answer, because its worker died or its node was stopped. Nobody knows whether it had its effect. A
 //! repeatable call then runs again, while an at-most-once call fails with an unknown outcome. A step whose attempts
-//! are lost too often in a row probably causes the crashes, and fails as *poisoned*. [`crate::suspects`] says which
+//! are lost too often in a row probably causes the crashes, and fails as *poisoned*. [`crate::quarantine::suspects`] says which
 //! losses of workers count.
 //!
 //! No further attempt starts if the step's *part* (its group, its item or iteration of a loop, or the run itself) is

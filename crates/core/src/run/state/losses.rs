@@ -1,11 +1,11 @@
-//! The attempts that were lost with their workers, and the [suspects](crate::suspects) that follow from them. All of it
+//! The attempts that were lost with their workers, and the [suspects](crate::quarantine::suspects) that follow from them. All of it
 //! is folded from `step_attempt_lost` and `step_taken`, so a run's next owner knows the same suspects.
 
 use super::workflows::Stage;
 use crate::ids::StepIndex;
 use crate::limits::{Limits, WORKER_LOSSES};
+use crate::quarantine::suspects::Suspicion;
 use crate::run::{Run, StepState};
-use crate::suspects::Suspicion;
 
 /// A step's latest series of losses with its workers. The series is over once the step's `losses` are 0 again.
 #[derive(Clone, Copy, Debug, PartialEq)]

@@ -157,7 +157,7 @@ impl Run {
         self.readers.unserved.get(&step).map(|text| &**text)
     }
 
-    /// Shows that a task waits because it is kept apart from other [suspects](crate::suspects). Only for readers.
+    /// Shows that a task waits because it is kept apart from other [suspects](crate::quarantine::suspects). Only for readers.
     #[doc(hidden)]
     pub fn show_kept_apart(&mut self, step: StepIndex) {
         let Some(suspicion) = self.suspicion(step) else {

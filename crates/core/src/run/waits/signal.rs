@@ -27,8 +27,8 @@ use crate::run::machine::context::Context;
 use crate::run::{LinkPlace, Rejected, Run, Signal, SignalKind, SignalTo, StepState, StepStatus};
 use crate::time::Timestamp;
 use crate::tool::{ErrorKind, ToolError};
-use crate::value_classes::ValueClasses;
 use crate::warning::WarningKind;
+use crate::warning::value_classes::ValueClasses;
 use crate::workflow::signal_name;
 
 /// No more waits than this are named in a refusal: a loop may have thousands.

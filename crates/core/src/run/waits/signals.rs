@@ -17,7 +17,7 @@ use crate::json::Json;
 use crate::payload::PayloadHash;
 use crate::run::state::storage::Unused;
 use crate::time::Timestamp;
-use crate::value_classes::ValueClasses;
+use crate::warning::value_classes::ValueClasses;
 
 /// Identifies a wait in the plan by its list of steps and its position there. A loop or a workflow can make many steps
 /// from one such wait, and all of them have the same schema.

@@ -50,7 +50,7 @@ impl Decider {
     pub(in crate::api) fn sender_with(
         &self,
         changed_value: Option<std::sync::Arc<str>>,
-        classes: Option<crane_core::value_classes::ValueClasses>,
+        classes: Option<crane_core::warning::value_classes::ValueClasses>,
     ) -> Sender {
         let sender = Sender {
             groups: self.groups().to_vec(),

@@ -90,7 +90,7 @@ pub enum Command {
         /// The reason for the wait.
         kind: WaitKind,
     },
-    /// An attempt was lost with its worker, and another [suspect](crate::suspects) may have killed that. Unlike
+    /// An attempt was lost with its worker, and another [suspect](crate::quarantine::suspects) may have killed that. Unlike
     /// [`Outcome::Lost`], this does not count against the step.
     LostAmongSuspects(StepIndex, Attempt),
     /// A call has been waiting in the queue of a tool of this node for a while.

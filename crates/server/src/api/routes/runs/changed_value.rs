@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use axum::http::HeaderMap;
 use crane_actors::submit::Request;
-use crane_core::value_classes::ValueClasses;
+use crane_core::warning::value_classes::ValueClasses;
 use crane_router::RouteError;
 use percent_encoding::percent_decode;
 
