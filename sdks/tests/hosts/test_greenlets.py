@@ -126,6 +126,23 @@ def test_patch_may_follow_the_import(project: Project):
     assert exit_code(project, IMPORT, PATCH, ALL_AT_ONCE) == 0
 
 
+def test_patch_may_leave_out_time_and_with_a_server_subprocess(project: Project):
+    # The application's own steps start programs, which would hang.
+    nap = """
+        import crane
+
+        @crane.workflow
+        def nap(ctx: crane.sync.Flow) -> int:
+            ctx.sleep("10ms")
+            return 1
+
+        assert nap.run() == 1
+    """
+    write(project, "script.py", PATCH.replace("()", "(time=False, subprocess=False)"), nap)
+    with crane.testing.server() as server:
+        assert project.start("python script.py", CRANE_SERVER=server.url).wait(PATIENCE) == 0, project.log()
+
+
 @pytest.mark.long
 def test_eventlet_works_too(project: Project):
     # eventlet leaves the queue of a `ThreadPoolExecutor` alone, so the callers are its own threads.
@@ -166,10 +183,16 @@ REFUSED = {
     ),
     "as grequests": ([PATCH.replace("()", "(thread=False, select=False)"), IMPORT, "ship.run(1)"], "but not threads"),
     "no select": ([PATCH.replace("()", "(select=False)"), IMPORT, "ship.run(1)"], "threads but not select"),
+    "no queue": ([PATCH.replace("()", "(queue=False)"), IMPORT, "ship.run(1)"], "threads but not queue"),
+    "no subprocess": ([PATCH.replace("()", "(subprocess=False)"), IMPORT, "ship.run(1)"], "but not subprocess"),
+    "no subprocess in a test": (
+        [PATCH.replace("()", "(subprocess=False)"), IMPORT, "crane.testing.server().__enter__()"],
+        "but not subprocess",
+    ),
 }
 
 
-@pytest.mark.short_with(case=["after running", "no threads"])
+@pytest.mark.short_with(case=["after running", "no threads", "no queue", "no subprocess"])
 @pytest.mark.parametrize("case", REFUSED)
 def test_late_or_partial_patch_is_refused(project: Project, case: str):
     script, problem = REFUSED[case]

@@ -33,6 +33,7 @@ from ._scripted_model.provider import Provider
 from ._scripted_model.script import Script, ScriptedModel
 from ._scripted_model.terms import Billed, ModelMessage, ModelRequest, ProviderError, ToolCall
 from ._serialization.values import encode, present
+from ._support import greenlets
 from ._support.blocking import finish
 from ._support.detached import detached, start_timer
 from ._worker.default import worker as default_worker
@@ -227,6 +228,7 @@ class Server:
         """Starts the server. After `kill` it has the same address and data as before."""
         if sys.platform == "win32":
             raise Error("cannot start a server: the program crane does not run on Windows; run these tests in WSL")
+        greenlets.check_subprocess("a server", is_watched=False)
         # The developer's own settings could point a test at a real database.
         environment = {name: value for name, value in os.environ.items() if not name.startswith("CRANE_")}
         environment["CRANE_MODELS_FROM_ENV"] = "true"

@@ -6,7 +6,6 @@ import json
 import os
 import subprocess
 import sys
-import time
 from collections import Counter
 from contextlib import suppress
 from datetime import datetime, timezone
@@ -14,8 +13,8 @@ from pathlib import Path
 
 from .._errors import Error, embedded_urls
 from .._http.endpoint import Embedded
+from .._support import greenlets
 from .._support.detached import start_thread
-from .._support.greenlets import ModuleLock
 from .binary import binary
 
 _CLOSING_SECONDS = 10
@@ -25,7 +24,7 @@ _ON_WINDOWS = (
     "server, which may run in WSL"
 )
 
-_lock = ModuleLock()
+_lock = greenlets.ModuleLock()
 _attachments: dict[Path | None, "Attachment"] = {}
 # A program may change its directory later.
 _script = os.path.abspath(getattr(sys.modules.get("__main__"), "__file__", None) or "interactive")
@@ -90,6 +89,7 @@ class Attachment:
             self._process.wait(_CLOSING_SECONDS)
 
     def _connect(self, *options: str) -> dict[str, str]:
+        greenlets.check_subprocess("the embedded node", is_watched=True)
         place = ["--data-dir", str(self.directory)] if self.directory else []
         command = [self.program, "attach", "--script", _script, *place, *options, "--", *_arguments]
         pipe = subprocess.PIPE
@@ -115,7 +115,7 @@ class Attachment:
             while output := self._process.stdout:
                 with output:
                     output.read()
-                time.sleep(_RESTART_SECONDS)
+                greenlets.sleep(_RESTART_SECONDS)
                 if self._is_closed:
                     return
                 if self._process.stdin:
@@ -149,7 +149,7 @@ def _leave() -> None:
 def _forget() -> None:
     """A child that was forked must neither keep its parent's node alive nor clear its parent's notes."""
     global _lock
-    _lock = ModuleLock()
+    _lock = greenlets.ModuleLock()
     for node in _attachments.values():
         node.close(False)
     _attachments.clear()

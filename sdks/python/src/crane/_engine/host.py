@@ -17,7 +17,7 @@ from .._protocol.late_results import Completed, LateResults
 from .._protocol.lease import Lease
 from .._protocol.text_sender import TextSender
 from .._serialization.outputs import Output
-from .._support import protocols
+from .._support import greenlets, protocols
 from .._support.detached import start_thread
 from .._support.thread_pool import ThreadPool
 from . import bodies, stays, timers, upkeep
@@ -356,7 +356,7 @@ class Host:
                     self._has_work.wait_for(
                         lambda: self.executions or self._is_closed or self._ended or self._has_let_go
                     )
-                time.sleep(_TICK_SECONDS)
+                greenlets.sleep(_TICK_SECONDS)
                 self.batch(self._tick)
         except Exception as error:
             self.fail(error)

@@ -9,7 +9,6 @@ import asyncio
 import logging
 import sys
 import threading
-import time
 import weakref
 from typing import TYPE_CHECKING, Any
 
@@ -18,7 +17,7 @@ from pydantic_core import from_json
 from .._errors import Error
 from .._http.nodes import Nodes
 from .._serialization.values import encode
-from .._support import frames
+from .._support import frames, greenlets
 from .._support.detached import start_thread
 from .._support.redaction import hidden
 from .call import Call
@@ -88,7 +87,7 @@ class SkippedCalls:
     def _send_all(self) -> None:
         while True:
             if len(self._waiting) < _MOST_ENTRIES:
-                time.sleep(_GATHERING_SECONDS)
+                greenlets.sleep(_GATHERING_SECONDS)
             with self._changed:
                 attempts = [] if self._is_closed else list(self._waiting)[:_MOST_ENTRIES]
                 if not attempts:
@@ -97,7 +96,7 @@ class SkippedCalls:
                     return
                 entries = [self._take(attempt) for attempt in attempts]
             if put_off := self._send(attempts, entries):
-                time.sleep(10 * _GATHERING_SECONDS)
+                greenlets.sleep(10 * _GATHERING_SECONDS)
                 with self._changed:
                     self._waiting |= dict.fromkeys(put_off)
 

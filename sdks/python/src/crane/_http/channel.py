@@ -7,12 +7,12 @@ lets `crane.sync` run them without an event loop.
 import asyncio
 import math
 import os
-import time
 from collections.abc import Awaitable
 from contextlib import suppress
 from typing import Protocol, TypeVar
 
 from .._errors import Unreachable
+from .._support import greenlets
 from .._support.detached import detached
 from .connection import CONNECT_SECONDS, PIECE_BYTES, Connection
 from .endpoint import Endpoint
@@ -70,7 +70,7 @@ class BlockingChannel(Channel):
 
     @staticmethod
     async def sleep(seconds: float) -> None:
-        time.sleep(seconds)
+        greenlets.sleep(seconds)
 
 
 class AsyncChannel(Channel):

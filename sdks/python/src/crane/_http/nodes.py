@@ -8,6 +8,7 @@ from collections.abc import Callable, Mapping
 from contextlib import closing, suppress
 
 from .._errors import Error, is_retryable
+from .._support import greenlets
 from .caller import Caller, caller
 from .channel import AsyncChannel, BlockingChannel, Channel
 from .connection import Connection, backoff
@@ -153,7 +154,7 @@ class Nodes:
         began, pause = time.monotonic(), self.failed(node, error)
         if failures > 1:
             node, pause = self.following(node), backoff(failures - 1)
-        time.sleep(max(0, began + pause - time.monotonic()))
+        greenlets.sleep(max(0, began + pause - time.monotonic()))
         return node if failures > 1 else self.current
 
     def request(

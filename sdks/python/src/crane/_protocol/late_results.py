@@ -2,7 +2,6 @@
 
 import logging
 import threading
-import time
 from collections import deque
 from collections.abc import Callable
 from dataclasses import dataclass
@@ -15,6 +14,7 @@ from .._http.endpoint import Endpoint, path
 from .._http.nodes import Nodes, send
 from .._http.outages import is_outage
 from .._serialization.values import encode, present
+from .._support import greenlets
 from .._support.detached import start_thread
 
 log = logging.getLogger("crane")
@@ -112,7 +112,7 @@ class LateResults:
         failures = 0
         while True:
             if failures := 0 if self._send(report) else failures + 1:
-                time.sleep(backoff(failures))
+                greenlets.sleep(backoff(failures))
             elif report.on_done:
                 report.on_done()
             with self._changed:

@@ -26,6 +26,7 @@ from .._http.endpoint import Endpoint
 from .._http.nodes import Nodes
 from .._http.outages import is_foreign, is_outage, recognized
 from .._serialization.values import encode
+from .._support import greenlets
 from .._support.detached import detached
 from .ledger import Batch, Ledger
 
@@ -246,7 +247,7 @@ class Session:
             quick = quick + 1 if is_quick else 0
             if response is not None and not (question.batch.results or _has_work(response)):
                 # A node that shuts down responds at once, again and again.
-                time.sleep(max(0, self._asked_at + 0.02 - time.monotonic()))
+                greenlets.sleep(max(0, self._asked_at + 0.02 - time.monotonic()))
         self._questions.close()
 
     def _question(self) -> Batch:

@@ -14,6 +14,7 @@ import os
 import queue
 import sys
 import threading
+import time
 from collections.abc import Callable, Generator
 from contextlib import contextmanager
 from typing import Any, Generic, TypeVar
@@ -82,11 +83,34 @@ def check(loop: asyncio.AbstractEventLoop) -> None:
         return
     if missing := [module for module in ("socket", "select") if not _has_patched(name, module)]:
         raise _partly_patched(name, "threads", " and ".join(missing))
+    # Some releases of gevent replace the class without listing the module as patched.
+    if name == "gevent" and queue.SimpleQueue.__module__ == "_queue":
+        raise _partly_patched(name, "threads", "queue")
     if _blocks(loop):
         raise RuntimeError(
             f"cannot serve workflows and tools on an event loop that {name} has not patched; call {_REMEDIES[name]} "
             "at the top of the program, before it runs or serves anything, and do not use uvloop"
         )
+
+
+def check_subprocess(what: str, *, is_watched: bool) -> None:
+    """Raises if the start of a program would hang. If it `is_watched`, a thread reads its output until it ends."""
+    if _has_patched("gevent", "subprocess"):
+        return
+    # gevent's `close` leaves a pipe open until its loop runs, and the original `Popen` waits for the end of that pipe.
+    if os.close.__module__.startswith("gevent") or (is_watched and library() == "gevent"):
+        raise RuntimeError(
+            f"cannot start {what}, since gevent has patched other modules but not subprocess; call "
+            f"{_REMEDIES['gevent']} without arguments at the top of the program"
+        )
+
+
+def sleep(seconds: float) -> None:
+    """Like `time.sleep`, but lets the other greenlets run even if the patches have left out `time`."""
+    if (name := library()) and not _has_patched(name, "time"):
+        importlib.import_module(name).sleep(seconds)
+    else:
+        time.sleep(seconds)
 
 
 def _blocks(loop: object) -> bool:
