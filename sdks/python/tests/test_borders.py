@@ -4,6 +4,7 @@ import dataclasses
 import datetime as dt
 import enum
 import math
+import threading
 import uuid
 from collections import OrderedDict, defaultdict
 from collections.abc import Iterator, Mapping, Sequence
@@ -15,7 +16,7 @@ from zoneinfo import ZoneInfo
 import numpy
 import pytest
 from crossings import Borders
-from pydantic import AfterValidator, BaseModel, Field, RootModel, SecretStr, TypeAdapter, field_validator
+from pydantic import AfterValidator, BaseModel, Field, PrivateAttr, RootModel, SecretStr, TypeAdapter, field_validator
 from typing_extensions import TypedDict
 
 import crane
@@ -100,6 +101,17 @@ class Login(BaseModel):
     pin: int = Field(0, exclude=True)
 
 
+class Cart(BaseModel):
+    _lock: Any = PrivateAttr(default_factory=threading.Lock)
+    _id: uuid.UUID = PrivateAttr(default_factory=uuid.uuid4)
+    _client: object = None
+    _notes: list[str] = PrivateAttr(default_factory=list[str])
+
+    def used(self, *notes: str) -> "Cart":
+        self._client, self._notes = object(), list(notes)
+        return self
+
+
 def in_berlin(time: dt.datetime) -> dt.datetime:
     return time.astimezone(BERLIN)
 
@@ -139,6 +151,9 @@ UNCHANGED: list[tuple[Any, object]] = [
     (Row, {"ids": (1,), "at": UTC}),
     (Point, (1, UTC)),
     (bytes, "ä".encode()),
+    (Cart, Cart().used()),
+    (dt.datetime, UTC.replace(fold=1)),
+    (borders.UNKNOWN, [Login(pin=0), Cart().used(), Page(items=[1])]),
     (list[float], numpy.array([1.5])),
     (Any, [numpy.float64(1.5), numpy.int64(2), 2.0]),
     (borders.UNKNOWN, {"a": (Deposit(5), Decimal(1), {Color.RED}, UTC, Visit(startsAt=UTC))}),
@@ -167,6 +182,13 @@ CHANGED: list[tuple[Any, object, str]] = [
     (Any, SecretStr("a"), "is a secret"),
     (str, "\ud800", "has an unpaired surrogate"),
     (Login, Login(pin=5), "value.pin of it arrives with another value"),
+    (borders.UNKNOWN, {"a": [Login(pin=5)]}, "value.a[].pin of it arrives with another value"),
+    (list[Cart], [Cart().used("gift")], "value[]._notes of it is a private attribute"),
+    (borders.UNKNOWN, Cart().used("gift"), "value._notes of it is a private attribute"),
+    (dict, defaultdict(int, a=1), "is a defaultdict, but arrives as a dict"),
+    (dt.datetime, dt.datetime(2027, 10, 31, 2, 30, fold=1), "loses fold=1"),
+    (borders.UNKNOWN, dt.datetime(2027, 10, 31, 2, 30, fold=1), "loses fold=1"),
+    (list[float], [math.inf], "value[] of it is not a finite number, and JSON has None for infinity"),
     (Price, Price(cents=5), "is changed again by its validators at input.value.cents"),
 ]
 
@@ -183,6 +205,29 @@ def test_what_a_type_asks_for_is_no_change(hint: Any, value: object) -> None:
 @pytest.mark.parametrize(("hint", "value", "said"), CHANGED)
 def test_a_change_is_named_with_its_place(hint: Any, value: object, said: str) -> None:
     assert said in (borders.change("it", ("input", "value"), value, hint) or "")
+
+
+AT_A_WAIT: list[tuple[Any, object, str | None]] = [
+    (Visit, LongVisit(startsAt=UTC, hours=2), "data of it is read as a Visit, but may have been sent as a LongVisit"),
+    (dict[str, list[Visit]], {"a": [LongVisit(startsAt=UTC, hours=2)]}, "data.a[] of it is read as a Visit"),
+    (set[Deposit | Withdrawal], {Withdrawal(5)}, "may have been sent as a Withdrawal"),
+    (str | dt.date, EVE.date(), "is read as a str, but may have been sent as a date"),
+    (list[Color | str], [Color.RED], "data[] of it is read as a str, but may have been sent as a Color"),
+    (Visit, Visit(startsAt=UTC), None),
+    (Visit, {"startsAt": UTC, "unknown": 1}, None),
+    (Visit | LongVisit, LongVisit(startsAt=UTC, hours=2), None),
+    (str | dt.date, "tomorrow", None),
+    (str | dt.date, "0", None),
+    (Color | str | None, "green", None),
+    (dt.date | Literal["never"], EVE.date(), None),
+    (float | Decimal, 1.5, None),
+]
+
+
+@pytest.mark.parametrize(("hint", "value", "said"), AT_A_WAIT)
+def test_a_wait_warns_if_another_class_has_the_same_json(hint: Any, value: object, said: str | None) -> None:
+    found = borders.ambiguity("it", TypeAdapter[Any](hint).validate_json(data := encode(value)), data, hint)
+    assert (said in (found or "") and Declared(hint).may_be_ambiguous) if said else found is None
 
 
 def test_the_sender_runs_no_validator_for_plain_data() -> None:
@@ -203,7 +248,8 @@ def decline() -> None:
 
 worker = crane.Worker()
 OF_BYTES, OF_NONE = Borders(worker, "bytes", bytes), Borders(worker, "none", None)
-OF_TAGGED = Borders(worker, "tagged", Fee | Refund)
+OF_TAGGED, OF_VISIT = Borders(worker, "tagged", Fee | Refund), Borders(worker, "visit", Visit)
+OF_FLOAT = Borders(worker, "float", float)
 
 
 @worker.workflow
@@ -241,6 +287,17 @@ def test_signals_of_none_and_of_tagged_classes_arrive(client: crane.sync.Client)
     for of_type, value in ((OF_NONE, None), (OF_TAGGED, Refund(5))):
         crossing = of_type.cross(client, "signal", value)
         assert (crossing.arrived, crossing.warnings) == (value, [])
+
+
+@pytest.mark.parametrize("path", ["signal", "answer"])
+def test_a_subclass_for_a_wait_warns(client: crane.sync.Client, path: str) -> None:
+    (warning,) = OF_VISIT.cross(client, path, LongVisit(startsAt=UTC, hours=2)).warnings
+    assert "may have been sent as a LongVisit" in warning
+
+
+def test_the_refusal_of_a_start_names_infinity(client: crane.sync.Client) -> None:
+    with pytest.raises(crane.ApiError, match=r"input\.value .* None for infinity"):
+        OF_FLOAT.cross(client, "start", math.inf)
 
 
 def test_an_error_keeps_attributes_that_need_their_classes(client: crane.sync.Client) -> None:

@@ -3,18 +3,21 @@
 The sender asks, since only it has the value. The answer is the message of a `changed_value`, and never alters the JSON.
 """
 
-from collections.abc import Callable, Generator, Iterable, Iterator, Mapping
+import functools
+from collections.abc import Callable, Generator, Iterator, Mapping
 from contextlib import contextmanager, suppress
 from typing import Any
 
 from pydantic_core import from_json
 
-from .._serialization import numbers, table_rows
-from .._serialization.comparison import Change, difference
+from .._serialization import frameworks, numbers, table_rows
+from .._serialization.ambiguities import ambiguities
+from .._serialization.comparison import NOT_FINITE, Change, difference
 from .._serialization.declared import Declared, declared
 from .._serialization.outputs import Output
 from .._serialization.packing import fields
 from .._serialization.plain import round_trip
+from .._serialization.private import lost_attribute
 from .._serialization.shapes import Path
 from .._serialization.values import encode, parts, well_formed
 from .lenient_outputs import Lenient, general
@@ -43,13 +46,18 @@ def change(
         with _outside_of_runs():
             stored = numbers.as_stored(data or encode(value))
             if hint is UNKNOWN or hint is Any:
-                return _said(what, root, difference(value, from_json(stored), known))
+                said = _said(what, root, difference(value, from_json(stored), known))
+                return said or (None if data else _as_own_classes(what, root, value))
             output = hint if isinstance(hint, Output) else output_of(hint)
-            back = Lenient(what, output).read(stored)
-            found = None if is_safe else difference(value, back, known)
-            return found and _explained(what, root, value, output, stored, found)
+            read = functools.partial(Lenient(what, output).read, stored)
+            back = read()
+            if is_safe:
+                return None
+            if found := difference(value, back, known):
+                return _explained(what, root, value, output, stored, found)
+            return _said(what, root, lost_attribute(output.layout, value, back, read))
     except Unfit as unfit:
-        return f"the {root[0]} of {what} {unfit.advice}" if must_fit else None
+        return f"the {root[0]} of {what} {unfit.advice}" if must_fit else _not_finite(what, root, value)
     except Exception:
         # Whatever else fails here is refused where the value is written or read.
         return None
@@ -61,13 +69,38 @@ def input_change(what: str, given: Mapping[str, Any], hint_of: Callable[[str], A
     return next(filter(None, found), None)
 
 
-def ambiguity(what: str, value: object, hint: Any) -> str | None:
+def ambiguity(what: str, value: object, data: bytes, hint: Any) -> str | None:
     """What a receiver can say of a value whose sender has not known the type: that another class has the same JSON."""
-    if declared(hint).has_twins:
-        with suppress(Exception), _outside_of_runs():
-            for path, got, other in _twins(value, declared(hint), ("data",)):
-                problem = f"is read as a {got.__name__}, but may have been sent as a {other.__name__}"
-                return f"{general(path)} of {what} {problem}; give each class a Literal field as a tag"
+    with suppress(Exception), _outside_of_runs():
+        found = ambiguities(value, from_json(data), declared(hint), _read_as)
+        return _said(what, ("data",), next(found, None))
+    return None
+
+
+def _read_as(hint: Any, data: bytes) -> object:
+    return Lenient("it", output_of(hint)).read(data)
+
+
+def _as_own_classes(what: str, root: Path, value: object) -> str | None:
+    """A record that does not come back as its own class does so for no receiver."""
+    return next(filter(None, (change(what, path, one, type(one)) for path, one in _records(value, root))), None)
+
+
+def _records(value: object, path: Path) -> Iterator[tuple[Path, object]]:
+    """The outermost models and dataclasses in a value. A framework answers for its own classes."""
+    if fields(value) is None:
+        for key, one in parts(value):
+            if type(one) not in (str, int, float, bool):
+                yield from _records(one, (*path, key))
+    elif not frameworks.is_theirs(value):
+        yield path, value
+
+
+def _not_finite(what: str, root: Path, value: object) -> str | None:
+    """The receiver that refuses infinity can only say that it has got no number."""
+    with suppress(Exception):
+        found = difference(value, from_json(encode(value)), _ANYONE)
+        return _said(what, root, found) if found and found.problem == NOT_FINITE else None
     return None
 
 
@@ -91,17 +124,6 @@ def _is_plain(value: Any) -> bool:
     if type(value) is str:
         return well_formed(value) == value
     return round_trip(value) is not None if type(value) in (dict, list) else not not_plain(value, ())
-
-
-def _twins(value: object, known: Declared, path: Path) -> Iterator[tuple[Path, type, type]]:
-    for other in known.twins(type(value)):
-        data = encode(value)
-        with suppress(Exception):
-            if encode(output_of(other).reader.validate_json(data)) == data:
-                yield path, type(value), other
-    inside: Iterable[tuple[Any, Any]] = (fields(value) or {}).items() or parts(value)
-    for key, one in inside:
-        yield from _twins(one, known.at(key), (*path, key))
 
 
 @contextmanager

@@ -6,7 +6,7 @@ and a tuple for a list. What fits the type as it is has to arrive equal, with it
 
 import functools
 import math
-from collections import deque
+from collections import defaultdict, deque
 from collections.abc import Iterable, Mapping
 from contextlib import suppress
 from datetime import datetime, time
@@ -30,6 +30,8 @@ _ZONE = (
     "loses its time zone and keeps only the offset, so sums across a change of the clocks are wrong; "
     "send the time in UTC, and the name of the zone beside it"
 )
+NOT_FINITE = "is not a finite number, and JSON has None for infinity and NaN; send None or a string in its place"
+_FOLD = "loses fold=1, and so arrives as the first of two times that a clock shows alike; send the time in UTC"
 _UNEQUAL = "arrives with another value; check the excluded fields, serializers and validators of its class"
 
 
@@ -65,17 +67,19 @@ def _compare(value: Any, back: Any, declared: Declared, is_field: bool, depth: i
     if isinstance(value, _LISTINGS):
         return _listing(value, back, declared, is_field, depth)
     may_be_converted = not is_field and (kind in PLAIN or declared.has_validator)
-    return Change((), _UNEQUAL) if is_same_class and not (may_be_converted or _is_equal(value, back)) else None
+    return Change((), _UNEQUAL) if is_same_class and not (may_be_converted or is_equal(value, back)) else None
 
 
 def _lost(value: object, back: Any, declared: Declared) -> str | None:
     """What JSON itself has no place for."""
     if isinstance(value, float) and not math.isfinite(value) and back is None:
-        return "is not a finite number, and arrives as None; send None or a string in its place"
+        return NOT_FINITE
     if isinstance(value, datetime | time) and value.tzinfo is not None and value.tzinfo.utcoffset(None) is None:
         if isinstance(back, datetime | time):
             return None if str(back.tzinfo) == str(value.tzinfo) else _ZONE
         return _ZONE if not declared.is_known and back == from_json(encode(value)) else None
+    if isinstance(value, datetime) and value.fold and value.tzinfo is None:
+        return _FOLD if (not back.fold if isinstance(back, datetime) else not declared.is_known) else None
     if isinstance(value, str) and well_formed(value) != value:
         return "has an unpaired surrogate, which arrives as U+FFFD; repair the text, or send it as a crane.File"
     if type(value) is int and value not in INTEGERS and isinstance(back, str) and declared.is_known:
@@ -89,11 +93,13 @@ def _other_class(value: Any, back: Any, declared: Declared) -> str | None:
     """What to say of a value that arrives in another class, unless its type asks for that."""
     sent, got = _class(value), _class(back)
     is_number = sent in (int, float) or hasattr(value, "tolist")
-    if sent is got or not declared.is_known or (is_number and got in (int, float, bool) and _is_equal(value, back)):
+    if sent is got or not declared.is_known or (is_number and got in (int, float, bool) and is_equal(value, back)):
         return None
-    problem = f"is {_named(sent)}, but arrives as {'another value' if back is _ABSENT else _named(got)}"
+    problem = f"is {named(sent)}, but arrives as {'another value' if back is _ABSENT else named(got)}"
     if declared.is_untyped:
         return f"{problem}; declare its type there, or send plain JSON"
+    if sent is defaultdict and got is dict and declared.keys.is_untyped:
+        return f"{problem}; declare its type there, or convert it with dict()"
     if type(value) in declared.classes:
         if len(set(declared.classes) - {type(None)}) < 2:
             return None if sent in PLAIN else f"{problem}; check the serializers and validators of its type"
@@ -107,7 +113,8 @@ def _root(value: Any) -> Any:
     return cast("RootModel[Any]", value).root if isinstance(value, RootModel) else value
 
 
-def _named(cls: type) -> str:
+def named(cls: type) -> str:
+    """The name of a class with its article."""
     return f"{'an' if cls.__name__[0] in 'AEIOaeio' else 'a'} {cls.__name__}"
 
 
@@ -117,7 +124,7 @@ def _class(value: object) -> type[Any]:
     return generic.get("origin") or type(value)
 
 
-def _is_equal(value: Any, back: Any) -> bool:
+def is_equal(value: Any, back: Any) -> bool:
     """NaN equals NaN here, and so do objects that have no equality of their own."""
     with suppress(Exception):
         return bool(value == back or (value != value and back != back) or type(value).__eq__ is object.__eq__)
@@ -137,7 +144,7 @@ def _first(parts: Iterable[_Part], is_field: bool, depth: int) -> Change | None:
 def _members(value: object, own: Mapping[Any, Any], back: Any, declared: Declared) -> Iterable[_Part]:
     """Pairs the fields of a record with those of another one, or with the members of a dictionary."""
     theirs = cast(Mapping[Any, Any], back) if isinstance(back, Mapping) else fields(back) or {}
-    sent, got = _aliases(type(value))[0], _aliases(type(cast(object, back)))[1]
+    sent, got = aliases(type(value))[0], aliases(type(cast(object, back)))[1]
     for name, one in own.items():
         key: Any = name if name in theirs else sent.get(name) or got.get(name)
         if key in theirs and not (own is not value and name.startswith("_")):
@@ -145,11 +152,11 @@ def _members(value: object, own: Mapping[Any, Any], back: Any, declared: Declare
 
 
 @functools.lru_cache(maxsize=1024)
-def _aliases(cls: type) -> tuple[dict[str, str], dict[str, str]]:
+def aliases(cls: type) -> tuple[dict[str, str], dict[str, str]]:
     """The aliases of a model's fields by their names, and the reverse."""
-    named = cls.model_fields.items() if issubclass(cls, BaseModel) else ()
-    aliases = {name: alias for name, field in named if (alias := field.serialization_alias or field.alias)}
-    return aliases, {alias: name for name, alias in aliases.items()}
+    own = cls.model_fields.items() if issubclass(cls, BaseModel) else ()
+    found = {name: alias for name, field in own if (alias := field.serialization_alias or field.alias)}
+    return found, {alias: name for name, alias in found.items()}
 
 
 def _mapping(value: Mapping[Any, Any], back: Any, declared: Declared, is_field: bool, depth: int) -> Change | None:

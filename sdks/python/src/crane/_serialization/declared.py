@@ -6,7 +6,7 @@ from collections import abc
 from collections.abc import Iterator
 from contextlib import suppress
 from types import UnionType
-from typing import Annotated, Any, Literal, TypeVar, Union, get_args, get_origin, get_type_hints
+from typing import Annotated, Any, Literal, TypeVar, Union, cast, get_args, get_origin, get_type_hints
 
 from pydantic import BaseModel
 
@@ -45,12 +45,27 @@ class Declared:
     @functools.cached_property
     def may_mistake_plain(self) -> bool:
         """Whether a union here or inside has a class of JSON beside another one, as `set[int] | list[int]` has."""
-        return any(_is_mixed(one.classes) for one in self._all())
+        return any(_is_mixed(one.classes) for one in self._places)
+
+    @property
+    def may_be_ambiguous(self) -> bool:
+        """Whether two classes here or inside may have the same JSON. A subclass may be defined at any time."""
+        return self.may_mistake_plain or any(
+            one.twins(cls) or one.subclasses(cls) for one in self._places for cls in one.classes
+        )
 
     @functools.cached_property
-    def has_twins(self) -> bool:
-        """Whether a union here or inside has `twins`."""
-        return any(one.twins(cls) for one in self._all() for cls in one.classes)
+    def rivals_of_plain(self) -> list[Any]:
+        """The members of a union here that are no classes of JSON."""
+        return [] if self.is_untyped else [one for one in self._members if (get_origin(one) or one) not in PLAIN]
+
+    def subclasses(self, cls: type) -> list[type]:
+        """All subclasses of a model or a dataclass that is declared here."""
+        is_record = cls is not BaseModel and (BaseModel in cls.__mro__ or dataclasses.is_dataclass(cls))
+        found: list[type] = type.__subclasses__(cast(Any, cls)) if is_record and cls in self.classes else []
+        for one in found:
+            found.extend(type.__subclasses__(one))
+        return found
 
     def twins(self, cls: type) -> list[type]:
         """The other records of a union here whose fields have the same names as those of this class."""
@@ -61,16 +76,17 @@ class Declared:
     def _names(self) -> frozenset[str]:
         return frozenset(name for cls in self.classes for name in _fields(cls))
 
-    def _all(self) -> Iterator["Declared"]:
+    @functools.cached_property
+    def _places(self) -> list["Declared"]:
         """Each type that occurs here or inside, once."""
         found: list[Declared] = [self]
-        seen = set[str]()
+        seen: dict[str, Declared] = {}
         for one in found:
             if (name := repr(one._members)) not in seen:
-                seen.add(name)
-                yield one
+                seen[name] = one
                 positions = range(max((len(get_args(member)) for member in one._members), default=0))
                 found.extend(map(one.at, (None, *one._names, *positions)))
+        return list(seen.values())
 
     def _child(self, key: object) -> "Declared":
         if (child := self._inside.get(key)) is None:

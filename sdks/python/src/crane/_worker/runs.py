@@ -281,6 +281,9 @@ class Launch:
                     f'the key "{given}" belongs to a run with another workflow, other arguments or other options; '
                     "repeat that call exactly, or use a new key"
                 )
+            # The server sees only the JSON, which has no number where the caller has given infinity.
+            if error.status == 422 and input.change:
+                error.detail += f"; {input.change}"
             raise
 
     async def _ensure_declared(self, transport: Transport) -> bool:

@@ -47,20 +47,21 @@ class _OrNone(Returns):
             return None
 
 
-class _OfUnion(Returns):
+class _Ambiguous(Returns):
     """The sender does not know the type, so it is the receiver who notices that two classes fit."""
 
-    def __init__(self, what: str, answer: Returns, hint: Any) -> None:
+    def __init__(self, what: str, answer: Returns, hint: Any, default: object) -> None:
         self.what = what
         self._answer = answer
         self._hint = hint
+        self._default = default
 
     def read(self, data: bytes) -> Any:
         return self._answer.read(data)
 
     def take(self, call: Call, data: bytes) -> Any:
         value = self.read(data)
-        if problem := borders.ambiguity(self.what, value, self._hint):
+        if value is not self._default and (problem := borders.ambiguity(self.what, value, data, self._hint)):
             warn(call.scope, "changed_value", problem, call.step)
         return value
 
@@ -118,8 +119,8 @@ def answer(scope: Scope, kind: str, text: str, hint: Any, default: object, optio
         returns = _OrNone(returns)
     if default is not NO_DEFAULT:
         wait["default"], returns = default, _WithDefault(returns, default)
-    if hint is not Any and declared(hint).has_twins:
-        returns = _OfUnion(f'{kind} "{text}"', returns, hint)
+    if hint is not Any and declared(hint).may_be_ambiguous:
+        returns = _Ambiguous(f'{kind} "{text}"', returns, hint, default)
     return _call(scope, kind if kind == "ask" else f"signal:{text}", wait, text, returns, options)
 
 
