@@ -30,6 +30,10 @@ const CASES: Record<string, [z.ZodType, unknown, RegExp?]> = {
     z.tuple([z.date(), z.set(z.int()), z.map(z.string(), z.int())]),
     [noon(), new Set([1]), new Map([['a', 1]])],
   ],
+  'dates inside sets and maps': [
+    z.tuple([z.set(z.date()), z.map(z.string(), z.set(z.object({ at: z.date() }))), z.set(z.set(z.date()))]),
+    [new Set([noon(), new Date(0)]), new Map([['a', new Set([{ at: noon() }])]]), new Set([new Set([noon()])])],
+  ],
   'a member that is undefined': [z.unknown(), { a: undefined }],
   'an object of another realm': [z.unknown(), runInNewContext('({ a: [{}] })')],
   'a field that the schema leaves out': [z.object({ id: z.int() }), { id: 1, at: noon(), owner: new Money(1) }],
@@ -178,12 +182,34 @@ it('gives a warning for a date as the answer to a question that has no schema', 
 })
 
 it('gives no warning for a signal whose classes the schema of its wait rebuilds', async () => {
-  const schema = z.object({ at: z.date(), tags: z.set(z.string()), stock: z.map(z.string(), z.int()) })
-  const data = { at: noon(), tags: new Set(['a']), stock: new Map([['a', 1]]) }
+  const schema = z.object({ at: z.date(), days: z.set(z.date()), due: z.map(z.string(), z.date()) })
+  const data = { at: noon(), days: new Set([noon()]), due: new Map([['a', noon()]]) }
   const run = await start(async (ctx) => assert.deepEqual(await ctx.signal('go', schema), data))
   await run.signal('go', data)
   await run.result()
   assert.deepEqual(await warningsOf(client, run), [])
+})
+
+describe('a wait for a string or a date', { concurrency: true }, () => {
+  const tagged = z.discriminatedUnion('kind', [
+    z.object({ kind: z.literal('text'), at: z.string() }),
+    z.object({ kind: z.literal('time'), at: z.date() }),
+  ])
+  const schema = z.object({ when: z.array(z.union([z.string(), z.date()])), tagged })
+  const warned = async (when: unknown) => {
+    const run = await start((ctx) => ctx.signal('go', schema))
+    await run.signal('go', { when: [when], tagged: { kind: 'text', at: noon().toJSON() } })
+    await run.result()
+    return warningsOf(client, run)
+  }
+
+  it('gives a warning for a date', async () => {
+    assert.match(String(await warned(noon())), /data\.when\[\] of signal "go" is read as a string, but may have been/)
+  })
+
+  it('gives none for a string that no date has as its JSON', async () => {
+    assert.deepEqual(await warned('2027-03-27'), [])
+  })
 })
 
 describe('a signal without data', { concurrency: true }, () => {

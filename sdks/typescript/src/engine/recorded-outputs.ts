@@ -9,20 +9,14 @@ import { sentence } from '../serialization/inputs.js'
 import { parseExactly } from '../serialization/numbers.js'
 import { InvalidOutput } from '../serialization/outputs.js'
 import { droppedFields, isInSameClass, transformedParts } from '../serialization/parsed.js'
-import { at, type Path, replaced } from '../serialization/paths.js'
+import type { Path } from '../serialization/paths.js'
+import { withClasses } from '../serialization/revival.js'
 
 /** What comes back from the record for a value of this type: JSON has `null` in place of `undefined`. */
 export type Recorded<T> = T extends undefined ? null : T
 
 // Each round revives one level of containers.
 const MOST_ROUNDS = 8
-
-// The types of zod that JSON lacks, and how to get them back from what `encode` has written.
-const REVIVERS: Record<string, { fits(json: unknown): boolean; revive(json: never): unknown } | undefined> = {
-  date: { fits: (json) => typeof json === 'string', revive: (json: string) => new Date(json) },
-  set: { fits: Array.isArray, revive: (json: unknown[]) => new Set(json) },
-  map: { fits: (json) => json?.constructor === Object, revive: (json: object) => new Map(Object.entries(json)) },
-}
 
 /** The rules of `encode` for a value that must come back as it is. */
 export const PLAIN = {
@@ -113,13 +107,7 @@ function storedForm(value: unknown): unknown {
 
 /** Returns the value for the next round. Throws the issues if there is none. */
 function revived(before: unknown, issues: z.core.$ZodIssue[], round: number, prefix: string): unknown {
-  let json = before
-  for (const [type, reviver] of Object.entries(REVIVERS)) {
-    const parts = issues.filter(
-      (issue) => issue.code === 'invalid_type' && issue.expected === type && reviver!.fits(at(json, issue.path)),
-    )
-    if (parts.length) json = replaced(json, parts, (part) => reviver!.revive(part as never))
-  }
+  const json = withClasses(before, issues)
   if (json === before || round === MOST_ROUNDS) throw new TypeError(prefix + issues.map(sentence).join('; '))
   return json
 }

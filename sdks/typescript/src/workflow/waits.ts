@@ -7,9 +7,10 @@ import { make } from '../engine/calls.js'
 import { canonical } from '../engine/identity.js'
 import { checkOptions, members } from '../engine/options.js'
 import { reader } from '../engine/recorded-outputs.js'
-import type { Scope } from '../engine/scope.js'
+import { currentScope, type Scope } from '../engine/scope.js'
 import { SIGNAL } from '../engine/signals.js'
 import { warn } from '../engine/warnings.js'
+import { ambiguity } from '../serialization/ambiguities.js'
 import { markRebuilt } from '../serialization/classes.js'
 import { encode } from '../serialization/encode.js'
 import type { FileValue } from '../serialization/file-values.js'
@@ -99,12 +100,27 @@ export function question(
     default: fallback && (options.default ?? null),
     approvers,
   }
-  const read = reader(schema, method)
+  const read = schema ? checkingReader(schema, method, `${kind} "${text}"`) : reader(schema, method)
   return {
     ...request(kind === 'signal' ? SIGNAL + text : kind, wait, text, options),
     takesSignal: kind === 'signal',
     // The default need not fit the schema.
     read: (output) => (fallback && canonical(output) === fallback ? options.default : read(output)),
+  }
+}
+
+/** Reads the data of a wait, and warns if it may have been sent as another class. */
+function checkingReader(schema: z.ZodType, method: string, what: string): (json: unknown) => unknown {
+  const [read, scope] = [reader(schema, method), currentScope()]
+  return (json) => {
+    const value = read(json) as Promise<unknown>
+    const check = (parsed: unknown) => {
+      const problem = ambiguity(schema, json, parsed, what)
+      if (problem && scope) warn(scope, 'changed_value', problem)
+    }
+    // Beside the value, so that the function does not get it later than in the attempts of earlier releases.
+    value.then(check).catch(() => {})
+    return value
   }
 }
 
