@@ -300,7 +300,7 @@ def test_guarded_retry_refuses_a_possible_effect(sdk: Sdk, payer: str, error: st
 def test_loop_around_a_call_that_reads_its_reference_warns(sdk: Sdk, payer: str):
     sdk.bank.answers = [LOST]
     pay = getattr(app.payers, payer).options(retry=1)(**sdk.order())
-    run = sdk.start(app.message_of(function(pay)), pay)
+    run = sdk.start(app.message_of(function(pay)), pay, None)
     assert (sdk.warnings(run), len(set(sdk.bank.paid))) == (["repeated_effect"], 2)
 
 
