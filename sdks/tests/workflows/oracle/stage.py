@@ -4,6 +4,7 @@ import itertools
 import json
 import socket
 import threading
+import time
 from collections.abc import Iterator
 from http.client import HTTPConnection, HTTPResponse
 from queue import Empty, SimpleQueue
@@ -17,6 +18,10 @@ from workflows.sites import Site
 
 MODES: tuple[str, ...] = ("undisturbed", "replayed", "killed")
 """In the second, a function starts over after each of its calls, and leaves memory whenever it only waits."""
+_CALM_SECONDS = 1.0
+"""Long enough for the node to find the tasks of a dead worker."""
+_SUSPECT_SECONDS = 120.0
+"""Twice the longest time for which a node keeps a suspect apart."""
 
 
 class Stage:
@@ -105,6 +110,17 @@ class Stage:
         """Kills the worker, and starts another."""
         self._stop_worker()
         self._start_worker()
+
+    def await_suspects(self) -> None:
+        """Waits until the new worker has taken the tasks of the old one, which the node keeps apart for a while."""
+        calm_since = begun = time.monotonic()
+        while time.monotonic() - calm_since < _CALM_SECONDS:
+            assert time.monotonic() - begun < _SUSPECT_SECONDS, "the tasks of a dead worker still wait"
+            self.pulse.await_beat(self.pulse.begun)
+            tools = self.request("GET", "/tools")[1]
+            if any(tool["waiting"] for tool in tools if tool["name"].startswith(self.flow)):
+                calm_since = time.monotonic()
+            time.sleep(_CALM_SECONDS / 5)
 
     def let_timeouts_run_out(self) -> None:
         assert self._clock, "this site's node has the clock of the machine"

@@ -70,6 +70,7 @@ def _play_together(stage: Stage, trials: "list[_Trial]") -> None:
             trials = [trial for trial, need in zip(trials, needs, strict=True) if need]
             if "kill" in needs:
                 stage.replace_worker()
+                stage.await_suspects()
             else:
                 stage.let_timeouts_run_out()
 

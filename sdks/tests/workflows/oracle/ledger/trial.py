@@ -49,6 +49,7 @@ class PayingStage(Stage):
         super().replace_worker()
         for session in sessions:
             self.request("DELETE", f"/workers/{session}")
+        self.await_suspects()
 
     def own_settings(self) -> dict[str, Any]:
         # Bodies keep their slots until their turns come.
