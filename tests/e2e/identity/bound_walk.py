@@ -32,6 +32,8 @@ OWN = TENANTS["acme"]
 LABELS = ["customer=rival", "customer=", f"customer={OWN}", "subscription=rival-hook", "subscription=rival-mail"]
 # The values of parameters whose schemas list none. A tuple repeats the parameter.
 VALUES = {
+    "Crane-Changed-Value": ["input.at%20loses%20its%20zone"],
+    "Crane-Value-Classes": ["%5B%7B%22path%22%3A%5B%5D%2C%22class%22%3A%22date%22%7D%5D"],
     "before": [*SOME_RUNS, *(f"{10**17}.{run}.a" for run in SOME_RUNS), "2"],
     "after": ["1", "chat/"],
     "parent": SOME_RUNS,
