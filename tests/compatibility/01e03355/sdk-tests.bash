@@ -8,6 +8,7 @@ short_form() {
 }
 
 broad_form() {
+    let_the_bank_find_the_payment
     prepare
     python_tests python/tests/test_{administration,agents,applications,approvals,chat_passes,client,functions}.py \
         python/tests/test_{look_ups,reconciling,safeguards,schedules,scores,signals,sqlite_transactions,step_tools}.py \
@@ -23,4 +24,11 @@ prepare() {
     build_typescript
     # Without this variable, the release's conftest.py would install tools and compile the SDK again.
     export SDK_BUILD=$PWD
+}
+
+# The release's `undo` refunded a payment that no look-up had found, so the bank may have paid out money that it never
+# took. That is corrected. The test still expects its refund, for a payment that the bank can find by then.
+let_the_bank_find_the_payment() {
+    sed -i "/keeps the undos of a cancelled run back/,/client.undo/ s/await client.undo/claim.find = () => ({ id: 'found' }); &/" \
+        typescript/test/reconcile.test.ts
 }
