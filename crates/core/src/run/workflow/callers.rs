@@ -255,9 +255,9 @@ fn held_for(caller: &Caller, own: &Version, waiver: Arc<str>) -> Divergence {
         None => "code without a version".to_owned(),
     });
     let reason = format!(
-        "{theirs} called this workflow but does not serve it, and {own} did not make the same call in {}; start a \
-         worker with {theirs} that serves it, or answer \"repeat\" to go on if its input means the same to both \
-         versions",
+        "{theirs} called this workflow, but has no worker that runs it. Crane did not run it with {own}, which did not \
+         make the same call in {}. Start a worker with {theirs} that has this workflow, or answer \"repeat\" if its \
+         input means the same to both versions",
         caller.workflow
     );
     Divergence {

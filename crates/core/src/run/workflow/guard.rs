@@ -344,8 +344,8 @@ impl Run {
             false => "",
         };
         let reason = format!(
-            "on a replay, the workflow tried a new call of {target}, but the recorded call {first} {why}; answer \
-             {keep}\"repeat\" to make the new call as well, or fix the code and use `crane runs try-now`"
+            "on a replay, the workflow tried a new call of {target}. The recorded call {first} {why}. Fix the code and \
+             use `crane runs try-now`, or answer {keep}\"repeat\" to make the new call as well"
         );
         Some(Divergence {
             reason: reason.into(),
@@ -417,13 +417,14 @@ impl Run {
         let first = self.name_of(*replaced.first()?);
         let reason = match error {
             Some(_) => format!(
-                "on a replay, the workflow raised an error before it reached the recorded call {first}; fix the code \
-                 and use `crane runs try-now`, or answer \"fail\" to end the workflow with that error"
+                "on a replay, the workflow raised an error before it got to the recorded call {first}, which it had \
+                 made earlier. Fix the code and use `crane runs try-now`, or answer \"fail\" to end the workflow with \
+                 that error"
             ),
             None => format!(
-                "on a replay, the workflow returned without the recorded call {first}, which may have had an effect; \
-                 answer \"repeat\" to let it end without that call, or restore the call in the code and use `crane \
-                 runs try-now`"
+                "on a replay, the workflow returned without the recorded call {first}. That call was made earlier, and \
+                 may have had an effect. Restore it in the code and use `crane runs try-now`, or answer \"repeat\" to \
+                 let the workflow end without it"
             ),
         };
         Some(Divergence {
@@ -532,14 +533,20 @@ fn first_conflict(
     Some(match (alike.first(), unknown.first(), others.first()) {
         (Some(step), _, _) => (
             *step,
-            "was made with another input or label, and was not reached",
+            "had another input or label, and was skipped this time",
         ),
-        (None, Some(step), _) => (*step, "may have had its effect"),
+        (None, Some(step), _) => (
+            *step,
+            "has an unknown outcome and may have had its effect, so check that first",
+        ),
         (None, None, Some(step)) if is_strict => (
             *step,
-            "was not reached, and the workflow is strict, so it may skip no call",
+            "was skipped this time, which a strict workflow does not allow",
         ),
-        (None, None, Some(step)) => (*step, "was not reached, and neither may be repeated"),
+        (None, None, Some(step)) => (
+            *step,
+            "was skipped this time. They may be one step under two names, and neither may be repeated",
+        ),
         (None, None, None) => return None,
     })
 }

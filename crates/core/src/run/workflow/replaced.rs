@@ -142,8 +142,8 @@ impl Position<'_> {
         let (replaced, passed) = self.pairs(found);
         let may_keep = !replaced.is_empty() && !record.holds.waived.contains(&kept_once(&id));
         let reason = format!(
-            "new code replaced {}, but {} was asked about the old one, and {obstacle}; answer {}\"repeat\" to go on \
-             with the new result",
+            "new code replaced {}. A person was asked about the old result in {}, and Crane cannot ask again because \
+             {obstacle}. Answer {}\"repeat\" to go on with the new result",
             self.describe(found),
             run.name_of(found.question),
             if may_keep {
@@ -198,15 +198,16 @@ impl Position<'_> {
         let mut questions = questions.filter(|step| ends || !self.is_of_other_code(*step));
         let found = questions.find_map(|step| self.replacements(step).into_iter().next())?;
         let advice = match self.is_of_other_code(found.question) {
-            true => "check whether the person's answer also holds for the new result",
+            true => "Check whether the person's answer also holds for the new result",
             false => {
-                "the code version is the same, so get what differs between the two calls from a step, ctx.now() or \
-                 ctx.uuid(), which give every replay the same value"
+                "The code version is the same, so an input probably changes on each replay; get it from a step, \
+                 ctx.now() or ctx.uuid()"
             }
         };
         let (what, question) = (self.describe(&found), self.run.name_of(found.question));
         Some(format!(
-            "a replay replaced {what}, but {question} was asked about the old one; {advice}"
+            "a replay replaced {what}. A person was asked about the old result in {question}, and was not asked again. \
+             {advice}"
         ))
     }
 }

@@ -202,8 +202,8 @@ fn a_person_reads_why_and_can_repeat_or_fail() {
     let divergence = &flow.view()["execution_log"][1]["divergence"];
     assert_eq!(
         divergence["reason"],
-        "the workflow tried a new call of payout, but did not reach the approval order.approval.1, which was \
-         rejected; restore that in the code and use `crane runs try-now`, or answer \"repeat\" to make the new call \
+        "on a replay, the workflow tried a new call of payout, but skipped the approval order.approval.1, which was \
+         rejected. Restore that in the code and use `crane runs try-now`, or answer \"repeat\" to make the new call \
          anyway"
     );
     assert_eq!(divergence["recorded"][0]["input"]["approval"], "Pay q?");

@@ -426,7 +426,7 @@ impl World {
                 // All branches call the same tool, so an unknown outcome of one holds the others.
                 let is_for_unknown = divergence.call.is_some()
                     && !divergence.may_keep
-                    && !divergence.reason.contains("was not reached");
+                    && !divergence.reason.contains("was skipped");
                 // After undos, calls may end in another order than those behind them have seen.
                 let has_undone = self
                     .flow

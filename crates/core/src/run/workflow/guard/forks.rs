@@ -64,13 +64,14 @@ impl Run {
                 let likeness = Likeness::of(&new.id);
                 let is_equal = |old: &&RecordedCall| likeness.is_some() && Likeness::of(&old.id) == likeness;
                 let how = match left_behind.iter().any(is_equal) {
-                    true => "made an equal call that the fork left out",
+                    true => "made an equal call, whose result the fork did not keep",
                     false if new.map.is_some() => "made a map with other items or another name",
                     false => "called it with another input",
                 };
                 let reason = format!(
-                    "the workflow tried a new call of {target}, but the run that was forked {how}, and completed an \
-                     at-most-once call in it; answer \"repeat\" if that call may be made again, or else \"fail\""
+                    "this fork tried a new call of {target}, but the run that was forked {how}. A step that must not \
+                     run twice (at most once) already completed there. Answer \"repeat\" if that step may run again, \
+                     or \"fail\" to fail the workflow"
                 );
                 new.held_without(Unmet::Missed(waiver), reason.into(), Vec::new())
             })
@@ -101,9 +102,9 @@ pub(super) fn hold_for_source(
         .then(|| waiver(&new.site))
         .filter(|it| !record.holds.waived.contains(it))?;
     let reason = format!(
-        "the workflow tried a new call of {}, but the run that was forked made an equal call that the fork left out, \
-         and a call that must not be repeated had begun inside it; answer \"repeat\" if that inner call may be made \
-         again, or else \"fail\"",
+        "this fork tried a new call of {}, but the run that was forked made an equal call, whose result the fork did \
+         not keep. A step that must not run twice had begun inside that call, so check whether it had its effect. \
+         Answer \"repeat\" if it may run again, or \"fail\" to fail the workflow",
         new.site.target
     );
     Some(new.held_without(Unmet::Missed(waiver), reason.into(), Vec::new()))

@@ -240,8 +240,8 @@ impl Run {
     /// The hold of a new call, if there are any obstacles. One answer of a person is about all of them.
     fn hold_for(&self, new: &Request, obstacles: &[&Obstacle]) -> Option<Divergence> {
         let reason = format!(
-            "{}, but a call that must not be repeated had already begun inside {}; answer \"repeat\" if that inner \
-             call may be made again, or else \"fail\"",
+            "{}. A step that must not run twice had already begun inside {}, so check whether it had its effect. \
+             Answer \"repeat\" if it may run again, or \"fail\" to fail the workflow",
             self.describe_repeat(new, obstacles.first()?),
             self.where_it_stands(obstacles.first()?),
         );
@@ -268,8 +268,8 @@ impl Run {
             }
         };
         format!(
-            "{}, but an at-most-once call had already begun inside {}; check whether its effect happened twice, and \
-             {advice}",
+            "{}. An at-most-once call had already begun inside {}, so check whether its effect happened twice. To \
+             prevent this, {advice}",
             self.describe_repeat(new, obstacle),
             self.where_it_stands(obstacle),
         )

@@ -327,8 +327,9 @@ impl Choosing<'_> {
             more => format!(" (and {more} more)"),
         };
         let reason = format!(
-            "in the map of {target}, the item with the key {:?}{others} got another value than when it ran; answer \
-             \"keep\" to leave such items as they are, or \"repeat\" to run them again with the new values",
+            "on a replay of the map of {target}, the item with the key {:?}{others} got another input than when it \
+             ran. Answer \"keep\" to keep the results of such items, or \"repeat\" to run them again with the new \
+             input",
             key.unwrap_or_default()
         );
         let steps = conflicts.iter().filter_map(|it| match it.origin.id {

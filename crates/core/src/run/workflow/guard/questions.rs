@@ -193,9 +193,9 @@ impl Run {
         let lacks = match (is_own, self.is_ask(step), self.is_wait(step)) {
             (true, ..) => {
                 return format!(
-                    "the workflow tried to call {target} without an approval, but the recorded call {name} asked for \
-                     one, which {fate}; restore the approval in the code and use `crane runs try-now`, or answer \
-                     \"repeat\" to make the call without it"
+                    "on a replay, the workflow tried to call {target} without an approval. The recorded call {name} \
+                     asked for one, which {fate}. Restore the approval in the code and use `crane runs try-now`, or \
+                     answer \"repeat\" to make the call without it"
                 );
             }
             (_, true, _) => format!("the question {name}, whose answer may forbid that call"),
@@ -203,8 +203,8 @@ impl Run {
             _ => format!("the recorded call {name}, whose approval {fate}"),
         };
         format!(
-            "the workflow tried a new call of {target}, but did not reach {lacks}; restore that in the code and use \
-             `crane runs try-now`, or answer \"repeat\" to make the new call anyway"
+            "on a replay, the workflow tried a new call of {target}, but skipped {lacks}. Restore that in the code and \
+             use `crane runs try-now`, or answer \"repeat\" to make the new call anyway"
         )
     }
 }

@@ -193,15 +193,15 @@ impl Run {
         let replaced = BTreeSet::from_iter(alike);
         let what = match new.recorded {
             Some(_) => format!(
-                "the new step {} read its reference (its id for outside services), and had",
+                "the new step {} read its reference (its idempotency key), and had",
                 new.request.site.target
             ),
             None => "the workflow tried to start a run with".to_owned(),
         };
         let reason = format!(
-            "{what} an argument of the recorded call {}, which was not reached and may not be repeated; if it is \
-             that call under a new name, restore the old name and use `crane runs try-now`, and otherwise answer \
-             \"repeat\" to make the new call as well",
+            "{what} an argument of the recorded call {}. That call was skipped in this replay and must not run twice, \
+             so the new one could repeat its effect. If both do the same thing, restore the old call and use `crane \
+             runs try-now`. Otherwise answer \"repeat\" to make the new call as well",
             self.name_of(first)
         );
         let may_take = |step: &StepIndex| new.request.may_take(new.record, *step);

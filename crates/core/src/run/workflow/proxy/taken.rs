@@ -117,9 +117,10 @@ impl Serving<'_, '_> {
     /// Holds the function, because its request may be the real owner of an answer that went to another prompt.
     pub(super) fn hold_for_match(&mut self, input: &ProxyInput, step: StepIndex) -> ProxyAnswer {
         let reason = format!(
-            "the workflow made a model request that may be the recorded request {}, but that answer went to an \
-             earlier request with the same messages and another prompt; answer \"repeat\" to send that earlier \
-             request to its model, or restore the old prompts and use `crane runs try-now`",
+            "after a prompt changed, Crane may have given the answer of the recorded request {} to the wrong model \
+             request. Two requests had its messages but different prompts, and the first got the answer. Answer \
+             \"repeat\" to send that first request to its model, or restore the old prompts and use `crane runs \
+             try-now`",
             self.run.name_of(step)
         );
         let divergence = Divergence {
