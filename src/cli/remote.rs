@@ -88,7 +88,7 @@ impl ServerOptions {
     pub(super) fn find(self, data_is_given: bool) -> Result<Option<Remote>, Failure> {
         if self.server.is_some() && data_is_given {
             return Err(Failure::usage(
-                "--server cannot be used with --data or --config",
+                "--server cannot be used with --data or --config; leave out one of them",
             ));
         }
         let (server, was_typed) = match &self.server {

@@ -55,7 +55,9 @@ pub enum Error {
         reason: String,
     },
     /// No response in time. The server may have done what was asked.
-    #[error("{server} sent nothing for {after:?}")]
+    #[error(
+        "{server} sent nothing for {after:?}; check that the node is running and can be reached"
+    )]
     TimedOut {
         /// The server.
         server: String,

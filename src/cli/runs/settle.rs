@@ -216,7 +216,9 @@ async fn no_doubt(run: &Run, client: &Client, option: &str) -> Failure {
     let below = watch::how_to_settle_all(run, &children, option).join("\n");
     let holds = hold_commands(run, option);
     Failure::failed(match below.is_empty() {
-        true => format!("no call of run {id} is in doubt; the run is {state}{holds}"),
+        true => format!(
+            "no call of run {id} is in doubt, so none needs this answer; the run is {state}{holds}"
+        ),
         false => format!("no call of run {id} itself is in doubt, but {below}{holds}"),
     })
 }

@@ -198,7 +198,9 @@ impl Holder {
         let timeout = self.until.since(self.lease.taken_at);
         ToolError::new(
             ErrorKind::Timeout,
-            format!("no result within the timeout of {timeout:?}"),
+            format!(
+                "no result within the timeout of {timeout:?}; if the step needs longer, raise its `timeout`"
+            ),
         )
     }
 }

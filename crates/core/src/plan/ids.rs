@@ -47,7 +47,7 @@ impl Ids {
                 let first = place.index(first.position());
                 findings.add(
                     &here.key("id"),
-                    format!("duplicate id \"{id}\": {first} has it already"),
+                    format!("duplicate id \"{id}\": {first} has it already; rename one of the two"),
                 );
             }
         }

@@ -133,8 +133,8 @@ impl From<SubmitError> for RouteError {
             SubmitError::Store(error) => error.into(),
             SubmitError::Lost => Self::new(
                 ErrorKind::Unavailable,
-                "no response; the run may or may not have been accepted. With an Idempotency-Key the \
-                 request can be repeated safely",
+                "no response; the run may or may not have been accepted. Send the request again if it had an \
+                 Idempotency-Key, and otherwise look for the run with `crane runs list` first",
             ),
         }
     }

@@ -54,8 +54,11 @@ impl Run {
             // The call runs outside the node, and has not reported in time. Treat that like a reported timeout, so
             // that the usual rules for retries and at-most-once calls apply.
             (Action::Call(_), _) => {
-                let error =
-                    ToolError::new(ErrorKind::Timeout, "no report within the step's timeout");
+                let error = ToolError::new(
+                    ErrorKind::Timeout,
+                    "no report within the step's timeout; check that its worker is running, or raise the step's \
+                     `timeout`",
+                );
                 let took = cx.now.since(state.started_at.unwrap_or(cx.now)).as_micros();
                 let took = u64::try_from(took).unwrap_or(u64::MAX);
                 self.reported(cx, step, Outcome::Failed(error), took);

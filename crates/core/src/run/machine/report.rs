@@ -382,7 +382,9 @@ impl Run {
         state: &StepState,
     ) -> Arc<str> {
         let lost = state.lost_attempts + 1;
-        let message = format!("lost {lost} attempts to crashes");
+        let message = format!(
+            "lost {lost} attempts to crashes; look for their cause in the node's log, and then retry the run"
+        );
         let text = self.blame(step, &message);
         let event = Event::StepFailed {
             error: ToolError::new(ErrorKind::OutcomeUnknown, message),
@@ -444,7 +446,10 @@ impl Run {
 /// The failure of a step whose attempts were lost with their workers too often.
 fn poisoned(step: StepIndex, state: &StepState) -> Fact {
     let lost = state.lost_attempts.max(state.losses) + 1;
-    let message = format!("poisoned: lost {lost} attempts in a row with their workers");
+    let message = format!(
+        "poisoned: lost {lost} attempts in a row with their workers, which died or stopped responding; check whether \
+         this code crashes its worker, for example by running out of memory"
+    );
     let event = Event::StepFailed {
         error: ToolError::new(ErrorKind::Poisoned, message),
         duration_us: 0,

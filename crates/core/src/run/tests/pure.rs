@@ -74,7 +74,10 @@ fn a_crash_is_counted_against_the_pure_step_that_caused_it() {
     for _ in 0..3 {
         bench.crash();
     }
-    assert_eq!(bench.error(), "c: lost 3 attempts to crashes");
+    assert_eq!(
+        bench.error(),
+        "c: lost 3 attempts to crashes; look for their cause in the node's log, and then retry the run"
+    );
 }
 
 #[test]

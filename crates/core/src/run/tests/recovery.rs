@@ -70,7 +70,10 @@ fn a_step_that_kills_its_process_poisons_the_run() {
         names(&turn),
         ["step_attempt_lost", "step_failed", "run_failed"]
     );
-    assert_eq!(bench.error(), "b: lost 3 attempts to crashes");
+    assert_eq!(
+        bench.error(),
+        "b: lost 3 attempts to crashes; look for their cause in the node's log, and then retry the run"
+    );
     assert_eq!(bench.run.failure.unwrap().as_str(), "poisoned");
 }
 
@@ -103,7 +106,10 @@ fn losses_count_over_all_rounds() {
     bench.turn([Input::Retry(Box::default())]);
     assert_eq!(bench.run.status(), RunStatus::Running);
     bench.crash();
-    assert_eq!(bench.error(), "a: lost 4 attempts to crashes");
+    assert_eq!(
+        bench.error(),
+        "a: lost 4 attempts to crashes; look for their cause in the node's log, and then retry the run"
+    );
 }
 
 #[test]
@@ -131,7 +137,10 @@ fn an_attempt_whose_actor_died_alone_is_lost_as_well() {
         step: StepIndex(1),
         attempt: Attempt(1)
     }));
-    assert_eq!(bench.error(), "a: lost 3 attempts to crashes");
+    assert_eq!(
+        bench.error(),
+        "a: lost 3 attempts to crashes; look for their cause in the node's log, and then retry the run"
+    );
 }
 
 #[test]

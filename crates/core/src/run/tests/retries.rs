@@ -214,7 +214,10 @@ fn a_crash_is_counted_beside_items_that_may_fail() {
     bench.crash();
     assert_eq!(bench.run.status(), RunStatus::Running);
     bench.crash();
-    assert_eq!(bench.error(), "bad: lost 3 attempts to crashes");
+    assert_eq!(
+        bench.error(),
+        "bad: lost 3 attempts to crashes; look for their cause in the node's log, and then retry the run"
+    );
     assert_eq!(bench.run.failure.unwrap().as_str(), "poisoned");
 }
 

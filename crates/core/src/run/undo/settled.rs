@@ -38,7 +38,8 @@ impl Run {
             }
             Ruling::Wait if self.is_undo_withheld(call) => {
                 let message = format!(
-                    "{} is still in doubt, so it was not undone; settle it, or order the undo anyway",
+                    "{} is still in doubt (its outcome is unknown), so it was not undone; say whether it had its \
+                     effect with `crane runs answer`, or use `crane runs undo --anyway`",
                     self.name_of(call)
                 );
                 let event = Event::StepFailed {

@@ -235,9 +235,13 @@ pub(in crate::api) fn is_health(path: &str) -> bool {
 pub(in crate::api) fn token_of(headers: &HeaderMap) -> Result<&[u8], &'static str> {
     let mut given = headers.get_all(header::AUTHORIZATION).iter();
     let (Some(value), None) = (given.next(), given.next()) else {
-        return Err("one header is needed: Authorization: Bearer TOKEN");
+        return Err(
+            "the request had no token, or several; one header is needed: Authorization: Bearer TOKEN",
+        );
     };
-    bearer(value.as_bytes()).ok_or("it must be: Authorization: Bearer TOKEN")
+    bearer(value.as_bytes()).ok_or(
+        "the header with the token had the wrong form; it must be: Authorization: Bearer TOKEN",
+    )
 }
 
 /// Extracts the token from the value of an `Authorization` header. The scheme is case-insensitive.

@@ -139,7 +139,7 @@ async fn a_timeout_is_recorded_when_it_is_reported_or_a_lease_later() {
         took(begun, seconds);
         assert_eq!(
             shop.run(&run).await["error"],
-            "a: no result within the timeout of 2s"
+            "a: no result within the timeout of 2s; if the step needs longer, raise its `timeout`"
         );
         shop.start(json!({})).await;
         assert_eq!(

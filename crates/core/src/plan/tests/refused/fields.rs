@@ -12,7 +12,10 @@ fn ids_are_checked() {
         (json!("a b"), "invalid id"),
         (json!("é"), "invalid id"),
         (json!("x".repeat(65)), "at most 64 characters"),
-        (json!("a"), "duplicate id \"a\": steps[0] has it already"),
+        (
+            json!("a"),
+            "duplicate id \"a\": steps[0] has it already; rename one of the two",
+        ),
     ] {
         refused(second(json!({"id": id})), "steps[1].id", message);
     }

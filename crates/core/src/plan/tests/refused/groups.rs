@@ -53,7 +53,7 @@ fn the_steps_of_a_group_are_checked() {
         (
             json!([good, good]),
             "[1].id",
-            "duplicate id \"x\": steps[1].steps[0] has it already",
+            "duplicate id \"x\": steps[1].steps[0] has it already; rename one of the two",
         ),
         (
             json!([{"id": "x", "tool": "echo", "tmeout": "1s"}]),

@@ -31,8 +31,8 @@ pub enum Rejected {
     /// These steps may have had their effect and must not be repeated automatically; a retry has to
     /// name each of them.
     #[error(
-        "steps whose outcome is unknown must be named: {steps}. They are at_most_once and may have had \
-         their effect; add each to \"assume\" with its output, or to \"repeat\"",
+        "steps whose outcome is unknown must be named: {steps}. They are at_most_once, so check whether each had its \
+         effect; add each to \"assume\" with its output, or to \"repeat\"",
         steps = listed(.0)
     )]
     OutcomeUnknown(Vec<Address>),
@@ -40,10 +40,12 @@ pub enum Rejected {
     #[error("a payload of the run is not loaded yet")]
     NotLoaded,
     /// The run has no undo to repeat.
-    #[error("the run has nothing left to undo")]
+    #[error("the run has nothing left to undo, so nothing needs doing")]
     NothingToUndo,
     /// The run has neither a call in doubt nor undos left.
-    #[error("the run has no call in doubt and no undo left to mark as checked")]
+    #[error(
+        "the run has no call with an unknown outcome and no undo left to mark as checked, so nothing needs doing"
+    )]
     NothingToCheck,
     /// The run can still get more calls whose outcome is unknown.
     #[error("the run has not ended; mark it as checked after its end")]
@@ -58,21 +60,22 @@ pub enum Rejected {
     #[error("step {0} does not wait for another attempt; `crane runs show` tells what it is doing")]
     NoNextAttempt(String),
     /// No step sleeps, waits with a timeout, or is between two attempts.
-    #[error("the run has no timer to skip")]
+    #[error("the run has no timer to skip; `crane runs show` tells what it waits for")]
     NoTimer,
     /// The run is a message to a thread, and the run with this id (a *turn* of that thread) has taken the message over.
     #[error(
-        "the run has joined turn {0}, and ends as that does; cancel, pause or retry that run instead"
+        "the run has joined turn {0}, another run of its thread that took its message over; cancel, pause or retry \
+         that run instead"
     )]
     Joined(crate::RunId),
     /// Nothing starts in a paused run.
-    #[error("the run is paused; resume it first")]
+    #[error("the run is paused; resume it first, with `crane runs resume`")]
     Paused,
     /// The options of a retry do not fit the run.
     #[error("{0}")]
     RetryOptions(String),
     /// Nothing in the run can be answered under this name.
-    #[error("nothing waits for {name:?}{}", or_nothing(.known))]
+    #[error("nothing waits for {name:?}{}; `crane runs show` tells what the run waits for", or_nothing(.known))]
     NoSuchWait {
         /// The name.
         name: String,
@@ -80,7 +83,10 @@ pub enum Rejected {
         known: Vec<String>,
     },
     /// The wait has another answer already.
-    #[error("step {step} was answered by {} at {at}", .by.as_deref().unwrap_or("somebody"))]
+    #[error(
+        "step {step} was answered by {} at {at}, so this answer was not used; nothing needs doing",
+        .by.as_deref().unwrap_or("somebody")
+    )]
     Answered {
         /// The step.
         step: String,
@@ -94,7 +100,7 @@ pub enum Rejected {
     NotAsked(String),
     /// The wait has ended without an answer.
     #[error(
-        "step {0} does not wait any more, so this answer was not used; look at the run to see what became of the step"
+        "step {0} does not wait any more, so this answer was not used; `crane runs show` tells what became of the step"
     )]
     WaitIsOver(String),
     /// The answer is for an earlier question of the step.
@@ -123,7 +129,9 @@ pub enum Rejected {
         approvers: Box<Approvers>,
     },
     /// The step asks for something else than approval.
-    #[error("step {0} does not wait for an approval, but for an answer: send that instead")]
+    #[error(
+        "step {0} does not wait for an approval, but for an answer: send that instead, with `crane runs answer`"
+    )]
     NoApproval(String),
     /// The answer does not fit the question in a way that no schema shows.
     #[error("{0}")]
