@@ -66,9 +66,9 @@ fn warning(circle: &[Arc<str>]) -> Warning {
     let names = circle.last().into_iter().chain(circle);
     let names = Vec::from_iter(names.map(|cap| format!("\"{cap}\""))).join(" -> ");
     let message = format!(
-        "the caps {names} form a circle, which blocked this run: the calls that fill each of these concurrency \
-         limits wait for the next one; raise a cap's `parallel` or cancel a run now, and then put these steps under \
-         one cap, or nest them in one order"
+        "the caps {names} form a circle, which blocked this run: the calls that fill each of these concurrency limits \
+         wait for the next one. To unblock it, raise a cap's `parallel` or cancel a run. To prevent this, put these \
+         steps under one cap, or always nest them in the same order"
     );
     Warning::new(WarningKind::CrossedCaps, &message)
 }

@@ -198,8 +198,8 @@ impl Warning {
             more => format!(" and {more} more"),
         };
         let message = format!(
-            "on a replay, the workflow ended without its recorded calls {}{more}, whose effects remain; check \
-             whether a new call repeated them, and keep the old name when you rename a step",
+            "on a replay, the workflow ended without its recorded calls {}{more}. They were made earlier, and their \
+             effects remain. Check whether a new call repeated them, and keep the old name when you rename a step",
             named.join(", ")
         );
         Self::new(WarningKind::UnmatchedCalls, &message)

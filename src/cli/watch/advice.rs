@@ -32,7 +32,8 @@ pub(super) fn print_undos_left(run: &Run, children: &ChildrenInDoubt, option: &s
         });
         output::note(&match is_waiting {
             true => {
-                "warning: the undos are kept back until you say whether the calls in doubt had their effect".to_owned()
+                "warning: the undos are kept back, since the outcome of some calls is unknown; say whether each had \
+                 its effect, with `crane runs answer`".to_owned()
             }
             false => format!(
                 "warning: the undos are kept back; to run them: crane runs undo {id}{option}"
@@ -51,8 +52,8 @@ pub(super) fn print_undos_left(run: &Run, children: &ChildrenInDoubt, option: &s
             .filter_map(|it| run.address(it))
         {
             output::note(&format!(
-                "{step} succeeded after its undo had begun. Check first that its effect still stands, since the undo \
-                 gets a new reference."
+                "{step} succeeded after its undo had begun. Check first that its effect is still there, since the undo \
+                 runs again with a new idempotency key."
             ));
         }
         if unknown_undos(run).next().is_some() {
@@ -74,8 +75,8 @@ fn undos_left_in_doubt(run: &Run, option: &str) -> Option<String> {
     let undos = Vec::from_iter(undos.filter_map(|step| Some(run.address(step)?.to_string())));
     (!undos.is_empty()).then(|| {
         format!(
-            "the run has completed, but {} may have taken a step back before its retry. Check that, and then: crane runs \
-             mark-checked {}{option}",
+            "the run has completed, but {} may have undone a step before the retry. Check whether it did, and then: \
+             crane runs mark-checked {}{option}",
             undos.join(", "),
             run.id
         )
@@ -141,8 +142,8 @@ pub(in crate::cli) fn print_unknown_calls(run: &Run, is_wanted: impl Fn(StepInde
         let address = run.address(step)?;
         if !run.is_outcome_unknown(step) {
             return Some(format!(
-                "warning: step {address} was settled as having had no effect, but later reported a success; check \
-                 what really happened{}",
+                "warning: step {address} was settled as having had no effect, but later reported a success; check in \
+                 the service that it called whether the effect happened, perhaps twice{}",
                 input_line(run, step).unwrap_or_default()
             ));
         }

@@ -66,7 +66,7 @@ fn paragraph(run: &Run, step: StepIndex, is_child: bool, option: &str) -> Option
     };
     let commands = how_to_settle_call(run, step, option)?;
     Some(format!(
-        "step {address}{place} is in doubt; find out whether it had its effect{}\n{commands}",
+        "step {address}{place} is in doubt; find out whether it had its effect, which Crane cannot tell{}\n{commands}",
         input_line(run, step).unwrap_or_default()
     ))
 }

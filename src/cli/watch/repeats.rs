@@ -14,14 +14,14 @@ pub(in crate::cli) const NAMED: usize = 10;
 pub(super) fn warnings(run: &Run) -> Vec<String> {
     let once = names(run, failed_once(run)).map(|steps| {
         format!(
-            "a call can fail after it has had its effect, and a retry or fork repeats these at_most_once \
-             steps: {steps}. Check first; for a step that had its effect, retry with --assume STEP=OUTPUT"
+            "these at_most_once steps failed, perhaps after their effect, and a retry or fork repeats them: {steps}. \
+             Check first; for a step that had its effect, retry with --assume STEP=OUTPUT"
         )
     });
     let stale = names(run, without_undo(run).into_iter()).map(|steps| {
         format!(
-            "these completed steps have no undo, and a retry runs them again (at_most_once steps \
-             only with --repeat) if the undone steps change their input: {steps}"
+            "these completed steps have no undo, and a retry runs them again (at_most_once steps only with --repeat) \
+             if the undone steps change their input: {steps}. Check that they are safe to repeat before you retry"
         )
     });
     once.into_iter().chain(stale).collect()

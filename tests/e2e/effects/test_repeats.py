@@ -168,7 +168,7 @@ def test_a_run_that_is_retried_after_an_undo_in_doubt_stays_listed(node, bank):
     assert node.until(run, "completed")["undos_in_doubt"] == ["booked:undo"]
     assert (bank.runs("failed_undos=true"), warnings(node, run)) == ([run], [("repeated_effect", "booked:undo")])
     shown = node.crane("runs", "show", run)
-    assert "booked:undo may have taken a step back" in shown.stdout + shown.stderr
+    assert "booked:undo may have undone a step" in shown.stdout + shown.stderr
     node.crane("runs", "mark-checked", run)
     assert bank.runs("failed_undos=true") == []
 

@@ -51,7 +51,7 @@ fn warns_that_a_retry_repeats_a_tool_that_is_not_idempotent() {
         node.follow(&id, "").frames();
         on_server_then_its_data(node, |target| {
             let shown = home.crane(&format!("runs show {id} {target}"));
-            let warns = shown.stderr.contains("repeats these at_most_once steps: a");
+            let warns = shown.stderr.contains("a retry or fork repeats them: a");
             assert_eq!(warns, !is_idempotent, "{shown:?}");
         });
     }

@@ -149,8 +149,8 @@ impl ReplacedKeys {
         let replaced = self.is_other_key(name, model, caller).then(|| {
             format!(
                 "clients sent different keys to the model {name}, but the model proxy replaced all with that of \
-                 [models.{name}], whose account is billed; to pass the keys on, add their header, such as \
-                 authorization, to forward_headers there"
+                 [models.{name}] in crane.toml, whose account is billed. If you meant that, do nothing. To pass the \
+                 keys on, add their header, such as authorization, to forward_headers there"
             )
         });
         let messages = dropped.chain(replaced);

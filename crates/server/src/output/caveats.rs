@@ -32,7 +32,7 @@ pub fn first_lost_history(run: &Run) -> Option<String> {
 pub fn lost_history(run: &Run, step: StepIndex) -> Option<String> {
     let address = run.has_lost_history(step).then(|| run.address(step))??;
     Some(format!(
-        "warning: the model of step {address} has not seen all earlier turns of its chat, since their runs are gone; \
-         the retention of the store decides how long runs are kept"
+        "warning: the model of step {address} has not seen all earlier turns of its chat, since their runs were \
+         deleted; to keep the turns of future chats longer, raise retention_age and retention_bytes in crane.toml"
     ))
 }

@@ -83,8 +83,9 @@ impl Run {
             || code.and_then(|code| self.status_of(code)) == Some(StepStatus::Completed);
         if is_abandoned && self.is_call_at_most_once(step) && self.mode().has_effects() {
             let message = format!(
-                "the at-most-once call {} completed after its caller had stopped waiting for it, so the workflow \
-                 does not know of its effect; check whether that effect is wanted, and await such a call to its end",
+                "the at-most-once call {} completed after its caller had stopped waiting for it. Its effect happened, \
+                 but the workflow never saw the result. Take the effect back if it is not wanted, and let the code \
+                 await such a call to its end",
                 self.name_of(step)
             );
             self.notice(step, WarningKind::AbandonedEffect, &message);

@@ -178,9 +178,9 @@ impl Run {
     pub(super) fn warn_of_forked_calls(&self) -> Vec<Fact> {
         let warn = |call: &ForkedCall| {
             let message = format!(
-                "the fork may make the at-most-once call {} of run {} again, although that may have had its effect; \
-                 check whether the effect happened twice, and if you mean to repeat such a call, name it in the \
-                 fork's `repeat` (--repeat)",
+                "the fork may make the at-most-once call {} of run {} again, although that may have had its effect. \
+                 Check whether the effect happened twice. If you mean to repeat such a call, name it with --repeat \
+                 when you fork",
                 call.step, call.run_id
             );
             let outermost = call.via.as_str().split('.').next();
@@ -203,8 +203,8 @@ impl Run {
 
     fn warn_of_undo_in_doubt(&self, undo: StepIndex, call: StepIndex) -> Option<Fact> {
         let message = format!(
-            "the run was retried although its undo {} may have had its effect; check whether {} was really undone, \
-             since the run does not know",
+            "the run was retried although its undo {} may have had its effect. Crane does not know whether {} was \
+             undone, so check that in the service that it called, and correct it there if needed",
             self.name_of(undo),
             self.name_of(call)
         );
@@ -214,9 +214,9 @@ impl Run {
 
     fn repeat_warning(&self, step: StepIndex) -> Option<Fact> {
         let message = format!(
-            "the at-most-once call {} was started over although it may have had its effect; check whether the effect \
-             happened twice, and give the step `reconcile` (a function that looks up the effect), or let it raise \
-             Permanent or NoEffect when nothing happened",
+            "the at-most-once call {} was started over although it may have had its effect. Check whether the effect \
+             happened twice. To prevent this, give the step `reconcile` (a function that looks up the effect), or let \
+             it raise Permanent or NoEffect when nothing happened",
             self.name_of(step)
         );
         self.warnings_in_any_phase(

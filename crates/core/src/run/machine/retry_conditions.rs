@@ -18,8 +18,9 @@ use crate::time::Timestamp;
 use crate::tool::ErrorKind;
 use crate::warning::WarningKind;
 
-const NO_ROOM: &str = "a call was not tried again although its `within` had time left, because the run's events are \
-    near limits.run_bytes; give its retry policy longer pauses with `max`, or raise that limit";
+const NO_ROOM: &str = "a failed call was not tried again although its `retry.within` had time left, because the run's \
+    history neared its size limit. Set a higher `retry.max` for longer pauses between attempts, or raise \
+    limits.run_bytes in crane.toml";
 
 impl Run {
     /// The pause before a step's next attempt, after `failed` attempts and if its backoff asks for `wanted`. `None` if
@@ -107,8 +108,8 @@ impl Run {
             return None;
         }
         let message = format!(
-            "the workflow \"{}\" failed and was not tried again: `retry` on a workflow's call counts only when its own \
-             code raises Transient; give `retry` to the step that fails, or call the workflow in a loop",
+            "the workflow \"{}\" failed and was not tried again. `retry` on a workflow's call counts only when its own \
+             code raises Transient. Give `retry` to the step that fails, or call the workflow in a loop",
             call.target
         );
         self.warning(step, WarningKind::NotRetried, &message)

@@ -127,8 +127,9 @@ impl Run {
         });
         let over = self.overrun(step, end.cost(request.amounts())).map(|overrun| {
             let message = format!(
-                "a call of model {model} took the run to {overrun}; providers bill for more than a request shows, for \
-                 example for their own web search, so limit such tools in the request"
+                "a call of model {model} took the run to {overrun}. The provider billed more than Crane had reserved, \
+                 for example for its own web search. Limit such tools in the request, or leave room for them in the \
+                 budget"
             );
             Warning::new(WarningKind::OverBudget, &message)
         });

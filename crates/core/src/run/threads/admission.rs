@@ -85,7 +85,8 @@ impl Run {
             let large = THREAD_STATE_WARNING_BYTES >> 20;
             let most = THREAD_STATE_BYTES >> 20;
             let message = format!(
-                "the state of the thread is larger than {large} MiB, and its limit is {most} MiB; trim it"
+                "the state of the thread is larger than {large} MiB, and its limit is {most} MiB; trim it, for example \
+                 by removing old messages"
             );
             let warning = self.warning(code, WarningKind::LargeState, &message);
             cx.decision.events.extend(warning);

@@ -70,8 +70,8 @@ impl Run {
         // The changes cannot be stored. The result stands, so this is only a warning.
         let target = self.tool(step).map_or("", |target| target.as_str());
         let message = format!(
-            "the changes that the step {target} made to its arguments were not recorded, so a replay lacks them: \
-             {problem}; let the step return the new values instead"
+            "the step {target} changed its arguments, but Crane could not record the changes: {problem}. A replay will \
+             not see them, so let the step return the new values instead"
         );
         let warning = self.warning(step, WarningKind::UnrecordedChange, &message);
         cleared().into_iter().chain(warning).collect()

@@ -192,8 +192,9 @@ impl Run {
     fn warning_of_join(&self, step: StepIndex) -> Option<Fact> {
         let target = &self.recorded_call(step)?.target;
         let message = format!(
-            "this call of {target} was not made, and got the outcome of an equal one that the workflow had stopped \
-             waiting for; to make both calls, give this one another name or other arguments"
+            "this call of {target} was not made: it got the outcome of an equal call that the workflow had stopped \
+             waiting for. If one call is enough, do nothing. To make both, give this one another name or other \
+             arguments"
         );
         self.warning(step, WarningKind::JoinedCall, &message)
     }

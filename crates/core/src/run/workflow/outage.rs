@@ -205,8 +205,8 @@ impl Run {
             false => "raise that error, unless the result is meant to do without the answer",
         };
         let message = format!(
-            "the code returned after its latest model request, {}, had failed, so its result may be incomplete; {advice}. \
-             The error was: {:.300}",
+            "the code returned after its latest model request, {}, had failed, so its result may be incomplete. Check \
+             the result, and let the code {advice}. The error was: {:.300}",
             self.name_of(step),
             error.message
         );

@@ -70,7 +70,8 @@ impl Run {
         }
         if self.facts.publications.bytes >= WRITTEN_PUBLICATION_BYTES {
             return Err(format!(
-                "the run published {} MiB, and drops all further values; publish less often",
+                "the run published {} MiB, which is the limit, so all further values were discarded; publish less \
+                 often",
                 WRITTEN_PUBLICATION_BYTES >> 20
             ));
         }

@@ -89,7 +89,8 @@ impl Deciding<'_, '_> {
         }
         let message = format!(
             "the workflow {} read a signal and returned after its caller had stopped waiting for it, so the caller \
-             missed that signal; race the wait for the signal itself, or give that wait a timeout",
+             missed that signal. Send it again if it is still needed. To prevent this, wait for the signal in the \
+             caller, or give that wait a timeout",
             self.run.name_of(call)
         );
         self.run

@@ -68,9 +68,8 @@ impl Run {
             None => (format!("the workflow \"{}\"", self.tool(workflow)?), ""),
         };
         let message = format!(
-            "all attempts of {outer} failed alike, and \"{inner}\" ran only in the first, since a retry gets the \
-             recorded answers of the calls inside; if you wait for that answer to change, call \"{inner}\" in a loop \
-             with ctx.sleep{other_way}"
+            "all attempts of {outer} failed with the same error. \"{inner}\" ran only in the first, and each retry \
+             reused its recorded answer. To get a fresh answer, call \"{inner}\" in a loop with ctx.sleep{other_way}"
         );
         self.warning(caller, WarningKind::StaleAnswer, &message)
     }

@@ -119,5 +119,6 @@ fn a_function_that_polls_by_its_retries_is_warned_of_too() {
     let [Value::String(message)] = &messages[..] else {
         panic!("{messages:?}");
     };
-    assert!(message.contains(r#"the workflow "order" failed alike, and "status" ran only"#));
+    let expected = r#"the workflow "order" failed with the same error. "status" ran only"#;
+    assert!(message.contains(expected), "{message}");
 }

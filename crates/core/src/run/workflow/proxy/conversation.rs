@@ -273,8 +273,8 @@ impl Serving<'_, '_> {
 
     fn warn_of_edit(&mut self, step: StepIndex, difference: &str) {
         let message = format!(
-            "a deployment changed {difference}; the run reused the answers to the old prompt, such as that of {}, \
-             so start a new run if they no longer fit",
+            "a deployment changed {difference}. The run reused the answers to the old prompt, such as that of {}. If \
+             they still fit, do nothing; otherwise start a new run",
             self.run.name_of(step)
         );
         let kind = WarningKind::ChangedPrompt;

@@ -59,9 +59,9 @@ impl Serving<'_, '_> {
                     Some(true) | None => continue,
                 };
                 let message = format!(
-                    "the model's call of {:.64} got no result: {harm}; if the framework waits for an approval of its \
-                     own, give the step the option `approve` instead, so that Crane asks for it, and otherwise run \
-                     the tool or drop the call",
+                    "the model's call of {:.64} got no result: {harm}. Run that tool, or remove the call from the \
+                     conversation. If your framework stopped to ask for an approval, give the step Crane's option \
+                     `approve` instead",
                     call.name
                 );
                 let mut warning = Warning::new(WarningKind::UnansweredCall, &message);
