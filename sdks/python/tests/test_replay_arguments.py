@@ -88,7 +88,7 @@ def test_step_does_not_run_if_its_arguments_cannot_be_restored(way: Way, kind: s
 
     seen = approved(way, program)
     assert seen.effects == ["changed"] and isinstance(seen.result, crane.Permanent)
-    assert "cannot be restored" in seen.warnings["unrecorded_change"]
+    assert "changed after the step was called" in seen.warnings["unrecorded_change"]
 
 
 def test_each_call_of_a_loop_gets_its_own_values_also_in_a_retry(way: Way):

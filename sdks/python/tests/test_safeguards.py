@@ -141,5 +141,5 @@ def test_protected_tool_is_refused_inside_a_tool(office: Office, payer: str, app
 def test_protected_step_is_refused_in_a_worker_with_only_tools(office: Office, monkeypatch: pytest.MonkeyPatch):
     monkeypatch.setattr("crane._workflow.step.hosts", [])
     (context := contextvars.Context()).run(is_in_tool.set, True)
-    with pytest.raises(RuntimeError, match="nothing would protect"):
+    with pytest.raises(RuntimeError, match="Crane cannot enforce"):
         context.run(office.payers["step"], 7)

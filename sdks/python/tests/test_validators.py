@@ -225,7 +225,7 @@ def test_output_that_has_lost_its_mark_gives_a_warning(monkeypatch: pytest.Monke
     upgrades.append(monkeypatch.undo)
     (handle := buy.start()).result()
     assert any(
-        "undone" in one.message and "not recorded as validated" in one.message for one in handle.get().warnings or ()
+        "undone" in one.message and "would differ in a fork" in one.message for one in handle.get().warnings or ()
     )
 
 

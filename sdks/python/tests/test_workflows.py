@@ -253,7 +253,7 @@ ADVICE: dict[str, Callable[[crane.Flow], Awaitable[object]]] = {
     r'"approval" at .*test_workflows.py:\d+ is not awaited': dropped_wait,
     '"sleep" at .* is not awaited': dropped_before_wait,
     "is not awaited; put `await` before it": kept_wait,
-    r"call blocking\(...\) like a function": run_in_workflow,
+    r"call blocking\(...\) directly instead of": run_in_workflow,
     "make @crane.step its outermost decorator": lambda ctx: ctx.call(functools.wraps(nap)(lambda: None)),
     "cannot call 42; pass a step": lambda ctx: ctx.call(42),  # pyright: ignore
     "invalid tool 42 of an agent; use a step": lambda ctx: ctx.agent("a", prompt="x", tools=[42]),  # pyright: ignore

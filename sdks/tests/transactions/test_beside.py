@@ -135,7 +135,7 @@ def test_each_way_to_start_a_run_starts_one_and_warns(shop: Shop) -> None:
         first, *later = got(case)[line]
         assert later == [first, first], line
         (message,) = warned(case, REQUEST)
-        assert message.startswith('transaction "book" ') and message.endswith("send it from the workflow")
+        assert message.startswith('transaction "book" ') and message.endswith("transaction, into the workflow")
         assert line.startswith(("start_in_job", "start_in_task")) or re.search(r"beside\.(py|mjs):\d+", message), (
             message
         )

@@ -145,7 +145,7 @@ MISTAKES = [
     mistake(app.document.options(undo=app.undo), ["a"], "cannot have undo"),
     mistake(app.document.options(approve=True), ["a"], "cannot have approve"),
     mistake(app.document.options(priority="low"), ["a"], "option of a run"),
-    mistake(app.desk, ["a"], "is a thread's"),
+    mistake(app.desk, ["a"], "has the option `thread`"),
 ]
 
 

@@ -104,7 +104,7 @@ def test_unless_is_refused_where_the_node_makes_the_call(sdk: Sdk):
         assert "`unless`" in sdk.start(app.message_of(function(call))).result()
     with raises("TypeError", "list of classes"):
         sdk.new_step(retry={"unless": ["ValueError"]})
-    with raises(match="within replaces"):
+    with raises(match="both within and max_attempts; remove one"):
         sdk.new_step(retry={"within": "1h", "max_attempts": 2})
     assert not sdk.bank.paid
 

@@ -58,7 +58,7 @@ def test_warns_where_removed_wait_looks_like_added_read(site: Site):
     case = site.start(LOG, NAP, LOG, GO, flow="replayed")
     case.expect("signal.1", "waiting")
     case.replay(LOG, LOG, GO)
-    assert ["was removed" in warning["message"] for warning in case.end("completed")["warnings"]] == [True]
+    assert ["removed a wait" in warning["message"] for warning in case.end("completed")["warnings"]] == [True]
 
 
 def test_retry_forgets_time_only_if_no_call_has_followed(site: Site):

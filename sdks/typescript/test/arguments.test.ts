@@ -88,7 +88,7 @@ for (const replay of [false, true]) {
         return opening.catch((error: Error) => error.name)
       })
       assert.equal(result, 'Permanent')
-      assert.match(String(warning), /^unrecorded_change: .* args\[0\] changed after .* cannot be restored/)
+      assert.match(String(warning), /^unrecorded_change: .* args\[0\] changed after the step was called/)
     })
 
     it('in a loop that reuses its object, also in a retry', async () => {

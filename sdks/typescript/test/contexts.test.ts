@@ -128,7 +128,7 @@ describe('the context of an unknown framework', { concurrency: true }, () => {
     const run = await start(() => invoke(ignoring(), {}, newContext(shared)))
     await run.result()
     assert.doesNotMatch(await storedOf(run), /acct-7/)
-    assert.match(String(await warningsOf(client, run)), /^unrecorded_change: .* ctx\.agent, which other runs use/)
+    assert.match(String(await warningsOf(client, run)), /^unrecorded_change: .* ctx\.agent, which other runs share/)
   })
 
   it('may have a member that refuses every look', async () => {

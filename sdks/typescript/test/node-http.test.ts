@@ -239,5 +239,5 @@ it('lets a compressed request pass, with a warning', async () => {
 it('advises HTTP for a WebSocket to a model', async () => {
   const headers = { connection: 'upgrade', upgrade: 'websocket' }
   const [, warning] = await watch(async () => text(await responseOf(http.get(`${other}/v1/responses`, { headers }))))
-  assert.match(String(warning), /takes no WebSockets, so use the client's HTTP transport/)
+  assert.match(String(warning), /cannot record WebSockets, so use the client's HTTP transport/)
 })

@@ -85,7 +85,7 @@ describe('a wait', options, () => {
     const handle = await start((ctx) => ctx.signal('paid', even))
     for (const cents of [1, 2]) await handle.signal('paid', cents)
     assert.equal(await handle.result(), 2)
-    assert.match((await warningsOf(client, handle)).join(), /^unfit_signal: the wait for paid dropped a signal/)
+    assert.match((await warningsOf(client, handle)).join(), /^unfit_signal: the wait for paid discarded a signal/)
   })
 })
 

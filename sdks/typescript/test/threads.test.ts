@@ -212,7 +212,8 @@ describe('a workflow', options, () => {
       (ctx) => ctx.run('result', async () => (await chat.start(message)).result()),
       () => waiter({}),
     ]
-    await Promise.all(uses.map((use) => assert.rejects(run(use), /"chat" is a thread's, so a workflow can only start/)))
+    const refusal = /"chat" has the option `thread`, so another workflow can only start/
+    await Promise.all(uses.map((use) => assert.rejects(run(use), refusal)))
     await assert.rejects(
       run((ctx) => ctx.workflow('chat', message)),
       /start/,

@@ -190,7 +190,7 @@ it('refuses a request that would lose a value', async () => {
 
 it('logs progress that cannot be written, and continues', async () => {
   assert.equal((await perform(({ progress }) => progress({ last: /a/ }))).status, 'completed')
-  assert.match(log.join('\n'), /progress is not sent: .*data\.last is a RegExp/)
+  assert.match(log.join('\n'), /progress was not sent \(.*data\.last is a RegExp/)
 })
 
 describe('an input schema', () => {

@@ -14,8 +14,8 @@ import type { Run } from '../serialization/values.js'
 
 const OF_TRY = ':try'
 const ADVICE =
-  'which takes effect at once, even if the transaction is rolled back; return what the request needs, and send it ' +
-  'from the workflow'
+  'which takes effect at once, even if the transaction is rolled back; move that call out of the transaction, ' +
+  'into the workflow'
 
 /** The user's key, or in a transaction that of the request. There it also warns that the function does `action`. */
 export function keyFor(action: string, content: unknown, given?: string): string | undefined {

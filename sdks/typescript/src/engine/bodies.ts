@@ -115,7 +115,8 @@ export class Bodies {
 
   /** Ends the running attempt of a step, whose body may go on. */
   timeOut(scope: Scope): void {
-    const message = `timed out after ${scope.call!.request.body!.timeoutMs}ms`
+    const advice = "increase the step's option `timeout` if it needs longer"
+    const message = `timed out after ${scope.call!.request.body!.timeoutMs}ms; ${advice}`
     const failure: Failure = { kind: 'timeout', message, ...trace(this.attempt.task, undefined, scope.logged) }
     this.#cutOff(scope, { failure }, 'timeout')
   }
@@ -263,7 +264,7 @@ export class Bodies {
       if (!scope.isOver && !this.attempt.isClosed) this.#finish(scope, { output })
       else {
         if (scope.call?.request.body?.isIdempotent === false)
-          this.#log(scope, 'succeeded, but its result no longer counts', 'warning: ')
+          this.#log(scope, 'succeeded, but its result no longer counts; do not run it again', 'warning: ')
         this.#keepLate(scope, { output })
       }
     } catch (error) {
@@ -340,6 +341,6 @@ function onlyWaits({ call, permit }: Scope): boolean {
 }
 
 function notBegun({ request }: Call): Error {
-  const problem = `${nameOf(request)} did not begin, because its worker was paused or cut off for a whole lease`
-  return new NoEffect(`${problem}; it had no effect, so retry the run if the step has no attempt left`)
+  const problem = `${nameOf(request)} did not begin, because its worker was paused or disconnected for too long`
+  return new NoEffect(`${problem}; it had no effect, so if the run fails, continue it with \`crane runs retry\``)
 }

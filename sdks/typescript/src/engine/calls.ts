@@ -456,7 +456,7 @@ export function make<T>(scope: Scope, build: () => Request): Promise<T> {
 
 function inTransaction({ kind, target }: Request, outer: Request): Error {
   const problem = `${kind} "${target}" is called inside the transaction "${outer.target}", which could not roll it back`
-  return new Permanent(`${problem}; call it before or after`)
+  return new Permanent(`${problem}; call it before or after the transaction`)
 }
 
 function mayWait({ kind, needsApproval }: Request): boolean {

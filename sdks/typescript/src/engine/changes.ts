@@ -80,8 +80,7 @@ export class Watch {
   /** Takes the snapshot before the body first runs here, and goes on from where a failed attempt has ended. */
   begin(call: Call, running: Iterable<{ scope: Scope }>): void {
     if (call.scope.attempt.record.overlapped?.delete(call.id)) {
-      const problem =
-        'ran again on objects whose changes a concurrent step had recorded, so it may make its own changes twice'
+      const problem = 'ran again on objects that a concurrent step had changed, so it may make its own changes twice'
       this.#warn(call, `${problem}; give each step its own object, or let it return what it adds`)
     }
     if (!this.#snapshot) {
@@ -100,7 +99,7 @@ export class Watch {
     } catch (error) {
       return void this.#warn(
         call,
-        `has arguments whose changes cannot be read (${String(error)}); ` +
+        `got arguments that Crane could not check for changes (${String(error)}); ` +
           'pass plain data, or return what the step changes',
       )
     }
@@ -110,7 +109,7 @@ export class Watch {
     for (const reason of lost.length ? [...new Set(lost)].slice(0, MOST_REASONS) : lost) {
       this.#warn(
         call,
-        `made a change that a replay will lack: ${reason}; ` +
+        `made a change that is lost when the run resumes: ${reason}; ` +
           `return the new value, or list that path in the step's \`ignore\` if no later code needs it`,
       )
     }
@@ -118,7 +117,7 @@ export class Watch {
     if (!call.scope.attempt.hasRules) {
       return void this.#warn(
         call,
-        `changed ${general(changes[0]!)}, which the server cannot record; upgrade Crane there`,
+        `changed ${general(changes[0]!)}, which the server is too old to save; upgrade the server`,
       )
     }
     this.#checkRivals(call, this.#last)
@@ -161,7 +160,7 @@ export class Watch {
     } catch (error) {
       this.#warn(
         call,
-        `has arguments whose changes cannot be seen (${String(error)}); ` +
+        `got arguments that Crane could not check for changes (${String(error)}); ` +
           'pass plain data, or return what the step changes',
       )
       return (this.#snapshot = new Snapshot(new Map()))
@@ -176,7 +175,7 @@ export class Watch {
     for (const [at, snapshot] of before.entries()) if (!snapshot[0].startsWith('args[')) snapshots[at] = snapshot
     try {
       const [path] = this.given.handBack()
-      const problem = `changed ${path}, and so replaced what other code had put there since the call`
+      const problem = `changed ${path}, and overwrote a value that other code had set since the call`
       if (path) this.#warn(call, `${problem}; give the step its own object, or let it return the value`)
     } catch (error) {
       this.#warn(
@@ -210,8 +209,8 @@ export class Watch {
       } catch (error) {
         this.#warn(
           call,
-          `changed ${general(change)}, which the replay could not do again (${String(error)}); ` +
-            'return the new value instead',
+          `changed ${general(change)}, but Crane could not reapply that when the run resumed (${String(error)}); ` +
+            'let the step return the new value instead',
         )
       }
     }
@@ -252,7 +251,7 @@ export class Watch {
     const [root] = changes.map(({ at }) => unpack(at) as Path).find(isNamed) ?? []
     if (typeof root !== 'string') return
     const advice = `create it inside the workflow; if no later code needs the change, add '${root.replace('ctx.', '')}' to \`ignore\``
-    this.#warn(call, `changed ${root}, which other runs use too, so a replay will lack that change; ${advice}`)
+    this.#warn(call, `changed ${root}, which other runs share, so the change is lost when the run resumes; ${advice}`)
   }
 
   /** Returns the ids of the running calls that have one of the changed objects. */

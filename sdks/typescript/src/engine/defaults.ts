@@ -13,7 +13,7 @@ import { rebuildNow } from './recorded-outputs.js'
 import type { Scope } from './scope.js'
 import { misused, warn } from './warnings.js'
 
-const ADVICE = 'create it inside the workflow'
+const ADVICE = 'remove it from the default value, and create it inside the workflow'
 const WHOLE = { depth: null, maxArrayLength: null, maxStringLength: null }
 
 /** Each object that was handed out without a copy: its content at first, and how many attempts have got it. */

@@ -145,7 +145,8 @@ export class Execution implements EntrySource, Evictable {
     const replay = () => (this.#wantsReplay = true)
     const isContent = error instanceof ApiError && [400, 413, 422].includes(error.status)
     if (!isContent || !piece || (pieces.length === 1 && !replaceRefused(this.attempt, piece, error, replay))) {
-      this.host.log(`workflow ${this.task.tool} of run ${this.task.run_id} cannot go on here: ${error.message}`)
+      const problem = `workflow ${this.task.tool} of run ${this.task.run_id} cannot go on here: ${error.message}`
+      this.host.log(`${problem}; the worker hands the run back for another try, so fix that error if it repeats`)
       // The entry counts as open meanwhile, so nothing else is sent.
       this.#entry = new Entry()
       return void setTimeout(() => this.stop('refused', true), REFUSED_MS).unref()

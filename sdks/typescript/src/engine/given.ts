@@ -64,8 +64,8 @@ export class Given {
     if (!lost) return
     this.copies = undefined
     this.#refusal =
-      `${nameOf(call.request)} was not run, because ${lost} changed after the call was recorded, and cannot be ` +
-      'restored; pass a copy, or change it only after the step has ended'
+      `${nameOf(call.request)} was not run, because ${lost} changed after the step was called; ` +
+      'pass a copy, or change it only after the step has ended'
     warn(call.scope, 'unrecorded_change', this.#refusal, call.step)
   }
 

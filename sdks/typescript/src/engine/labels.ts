@@ -41,6 +41,6 @@ export class ReadLabels {
 /** Gives the warning for code that has changed the labels, which it has got at `place`. */
 export function warnOfLabels(scope: Scope, place = usersPlace()): void {
   const problem = `ctx.labels, used at ${place}, was changed, but a run keeps the labels that it started with`
-  const advice = 'set them with .options({ labels }), or change a copy'
+  const advice = 'set them when you start the run, with .options({ labels }), or change a copy'
   warn(scope, 'unrecorded_change', `${problem}; ${advice}`)
 }

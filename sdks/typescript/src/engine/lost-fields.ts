@@ -20,7 +20,7 @@ export function watchLost(error: Error, className: string, names: string[], step
     if (!known && name in error) continue
     const problem = `the field "${name}" of a ${className} ${known ? 'arrives changed' : 'is missing'} after a call`
     const advice =
-      "keep small, plain JSON in the fields of a class that extends Permanent or is in the worker's `errors`"
+      "put only small, plain JSON into it, and have the class extend Permanent or list it in the worker's `errors`"
     Object.defineProperty(error, name, {
       configurable: true,
       enumerable: !!known,

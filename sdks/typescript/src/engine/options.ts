@@ -284,7 +284,7 @@ export function policyOf(retry: Retry | number | undefined, isLocal: boolean, pl
   if (!policy) return undefined
   const { initial, max, within, unless } = policy
   if (within !== undefined && policy.max_attempts !== undefined) {
-    throw new TypeError(`the retry of ${place} has both within and max_attempts; within replaces that limit`)
+    throw new TypeError(`the retry of ${place} has both within and max_attempts; remove one of the two`)
   }
   const times = { initial: duration(initial), max: duration(max), within: duration(within) }
   return { ...policy, ...times, unless: namesOfClasses(unless, isLocal, place) }

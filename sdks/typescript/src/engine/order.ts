@@ -199,8 +199,8 @@ export class Order {
       const id = `${this.scope.id ?? ''}/${next.name.slice(0, 40).replace(/[^ -~]/g, '?')}/${next.number}`
       const reason =
         `a timer set by ${next.name} fired earlier in this run, ` +
-        'but the code did not set it again when the run resumed, ' +
-        'so it may now take another branch; restore that timer, or answer "repeat" to make the new call anyway'
+        'but the code did not set it again when the run resumed; ' +
+        'restore that timer, or answer "repeat" with `crane runs answer` to continue without it'
       this.missed ??= JSON.stringify({ id, reason })
     }
     return undefined

@@ -285,7 +285,7 @@ function rebuildMembers(error: Error, step: string, { members, omitted }: Data, 
   const value = members!.map((member) => rebuildMember(member, step, known))
   Object.defineProperty(error, 'errors', { value, writable: true, configurable: true })
   const loss = omitted
-    ? 'threw an AggregateError with more members than the record keeps; catch it in the step'
+    ? 'threw an AggregateError whose members could not all be recorded; catch it in the step, and throw a smaller one'
     : value.map((one) => losses.get(one as object)).find(Boolean)
   if (loss) losses.set(error, loss)
 }

@@ -21,9 +21,7 @@ const MOST_ROUNDS = 8
 /** The rules of `encode` for a value that must come back as it is. */
 export const PLAIN = {
   refuse: (value: object) =>
-    value.constructor === files.File
-      ? undefined
-      : `${typeName(value)}, which would not come back from the record as it is`,
+    value.constructor === files.File ? undefined : `${typeName(value)}, which would not come back from JSON as one`,
   remedy: 'return plain JSON, or give a zod schema that rebuilds it as the option `output`',
 }
 

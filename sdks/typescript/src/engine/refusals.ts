@@ -21,13 +21,14 @@ export function replaceRefused(attempt: Attempt, piece: Piece, refusal: ApiError
   } else if (piece.list === 'calls') attempt.calls.refuse(piece.call, `cannot send the call: ${reason}`)
   else if (['warnings', 'result_types', 'input_classes', 'checked'].includes(piece.list)) return true
   else if (piece.list === 'publications') {
-    warn(attempt.root, 'lost_publication', `a value of "${piece.name}" cannot be sent: ${reason}`)
+    const problem = `the server refused to publish a value of "${piece.name}" (${reason})`
+    warn(attempt.root, 'lost_publication', `${problem}; the run went on without it, so correct that ctx.publish`)
   } else if (piece.list === 'results' && piece.changes) {
     // The step has had its effect, and must not fail for its changes.
     const json = piece.json.replace(`,"changes":${piece.changes}`, '')
     attempt.outbox.pieces.unshift({ ...piece, json, changes: undefined })
-    const problem = `a step made changes that a replay will lack, since they could not be sent (${reason})`
-    warn(attempt.root, 'unrecorded_change', `${problem}; let it return the new values`)
+    const problem = `a step changed its arguments, but the server refused to save that (${reason})`
+    warn(attempt.root, 'unrecorded_change', `${problem}; let the step return the new values instead`)
   } else if (piece.list === 'end' && 'output' in attempt.outcome!) {
     attempt.outcome = { failure: invalid(`cannot send it: ${reason}`, false) }
   } else if (piece.list === 'results' && piece.output !== undefined) {

@@ -14,8 +14,7 @@ import { warn } from './warnings.js'
 
 // A timer that is further away does not keep a function in memory.
 const LONGEST_MS = 3_600_000
-const ADVICE =
-  'use ctx.sleep, or the `timeout` of a wait or a step; for the approval of a step, use approve: { timeout }'
+const ADVICE = "use ctx.sleep instead, or the `timeout` option of a wait, a step or a step's `approve`"
 
 /** `setTimeout` or `setInterval`. */
 export type SetTimer = (callback: (...args: unknown[]) => void, delay?: number, ...args: unknown[]) => NodeJS.Timeout
@@ -117,9 +116,9 @@ export function hasNearTimer(attempt: Attempt): boolean {
 export function dropTimers(attempt: Attempt): void {
   for (const timer of timersOf(attempt)) {
     const why = isFar(timer)
-      ? 'it is more than an hour away'
+      ? 'the timer was more than an hour away'
       : 'the worker could not keep it in memory, for example for lack of slots'
-    const problem = `may never fire: the workflow was suspended, since ${why}`
+    const problem = `may never fire: the waiting workflow was unloaded, since ${why}`
     warn(timer.setter.ref.scope, 'local_timer', `the timer at ${placeOf(timer.setter.frame)} ${problem}; ${ADVICE}`)
   }
 }

@@ -10,7 +10,7 @@ import type { Scope } from './scope.js'
 import { warn } from './warnings.js'
 
 const REMOVED_WAIT =
-  'a wait between two reads of ctx.now() was removed, so the second read got the time of the first; ' +
+  'new code removed a wait between two reads of ctx.now(), so the second read got the time of the first; ' +
   'check what this run did with that time, and let other runs finish on the old code'
 
 /** The reads and the waits of one scope. */

@@ -38,7 +38,7 @@ export function commitFailure(error: unknown, isBare: boolean): CommitFailure {
 
 /** The message of the warning `failed_hook`. */
 export function failedHook(what: string, problem: string): string {
-  const advice = 'its hooks may not have run, and none is repeated, so move work that must happen into a step'
+  const advice = 'its commit hooks may not have run, so check their work, and move work that must happen into a step'
   return `${what} committed, but its Database ${problem}; ${advice}`
 }
 

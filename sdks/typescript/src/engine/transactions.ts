@@ -31,7 +31,8 @@ import { warn } from './warnings.js'
 
 // The permit is renewed after the deadline or after a pause, so it has to last a little longer.
 const PERMIT_SLACK_MS = 5_000
-const IN_DOUBT = 'may have committed, and waits for its database to tell, so check that the database is up'
+const IN_DOUBT = 'may have committed, but the database did not confirm it; check that the database is up'
+const CROWDED = 'waits for a free connection; if this lasts, allow more connections in the pool or the database'
 
 /** The database has not ended a try by its deadline. */
 class NoAnswer extends Transient {}
@@ -124,7 +125,7 @@ export class Transaction<C> {
     if (!this.#isSettled) this.#logWait(IN_DOUBT, describe(error))
     else if (!this.#hasClaimed && isCrowded(error)) {
       this.#stopClock()
-      this.#logWait('waits for a free connection', describe(error))
+      this.#logWait(CROWDED, describe(error))
     } else {
       // After the deadline, the timer is about to report the timeout.
       const isPassing = error instanceof AnotherTry || this.#row.isConflict(error) || this.#isLate
@@ -242,7 +243,7 @@ export class Transaction<C> {
   /** Ends the try, which frees its locks, and also the attempt if that is settled. */
   #expire(): void {
     if (this.#isQueued && !this.#isOver) {
-      this.#logWait('waits for a free connection', 'its pool has lent all')
+      this.#logWait(CROWDED, 'all connections of the pool are in use')
       return this.#restartClock()
     }
     if (this.#isSettled && !this.#isOver) {
@@ -269,7 +270,7 @@ export class Transaction<C> {
 
   #logWait(state: string, reason: string): void {
     const { surroundings, task } = this.scope.attempt
-    if (reason !== this.#logged) surroundings.log(`${this.#row.what} of run ${task.run_id} ${state}: ${reason}`)
+    if (reason !== this.#logged) surroundings.log(`${this.#row.what} of run ${task.run_id} ${state} (${reason})`)
     this.#logged = reason
   }
 

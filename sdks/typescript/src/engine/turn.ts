@@ -120,7 +120,7 @@ export class Turn {
       const drifting = driftingParts(state, read(state), read)
       if (!drifting.length) return
       const problem = `the schema of ctx.state changes ${named(drifting)} again in every turn`
-      warn(this.#root, 'changed_value', `${problem}; convert the value outside of the schema`)
+      warn(this.#root, 'changed_value', `${problem}; remove that transform, and convert the value in your code`)
     } catch {
       // The next read warns of a state that does not fit.
     }
@@ -131,8 +131,8 @@ export class Turn {
     const state = exactValue(decode(this.newState))
     const lost = [...this.#dropped.values()].filter((path) => !hasPart(state, path))
     if (!lost.length) return
-    const problem = `the turn set a state without ${named(lost)}, which the schema of ctx.state dropped`
-    warn(this.#root, 'dropped_fields', `${problem}; use z.looseObject at each level to keep the fields of other code`)
+    const problem = `the turn erased ${named(lost)}, because the schema given to ctx.state lacks those fields`
+    warn(this.#root, 'dropped_fields', `${problem}; use z.looseObject at each level, which keeps unknown fields`)
   }
 
   /** Where it can, it gives what a later turn would get if the value were set. */

@@ -69,7 +69,8 @@ export function claimRejection(error: unknown, promise: Promise<unknown>): boole
   } else if (!attempt.isClosed && !attempt.calls.isReplaying) {
     const { tool, run_id } = attempt.task
     attempt.surroundings.log(
-      `warning: nothing awaits a failed promise in workflow ${tool} of run ${run_id}: ${inspect(error)}`,
+      `warning: nothing awaits a failed promise in workflow ${tool} of run ${run_id}; ` +
+        `await it, or catch its error: ${inspect(error)}`,
     )
   }
   return true
@@ -85,6 +86,6 @@ export function claimHandled(promise: object): boolean {
 export function warnOfAbandoned({ scope, request, step }: Call): void {
   if (request.body?.isIdempotent !== false) return
   const problem = 'had its effect, although its caller stopped waiting for it'
-  const advice = 'check whether you want that effect, and always await such a call until it ends'
+  const advice = 'reverse what it did if you do not want that, and always await such a call until it ends'
   warn(scope, 'abandoned_effect', `${nameOf(request)} ${problem}; ${advice}`, step)
 }

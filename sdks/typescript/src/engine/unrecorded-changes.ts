@@ -12,7 +12,7 @@ import { warn } from './warnings.js'
 
 // An argument may be ignored for its size, so only so many members are compared, the nearest first.
 const MOST_MEMBERS = 2_000
-const OUT_OF_IGNORE = 'take the argument out of `ignore`, which a context does not need if its framework calls the step'
+const OUT_OF_IGNORE = 'take the argument out of `ignore` (a context that a framework passes need not be in it)'
 
 /** The compared keys of each large literal. Listing all of its keys would take longer than most steps. */
 const firstKeys = new WeakMap<object, string[]>()
@@ -81,7 +81,7 @@ export class Unrecorded {
     const advice = path[0] === 'this' ? 'pass the data as an argument' : OUT_OF_IGNORE
     const names = path.slice(path[0] === 'this' ? 0 : 1).filter((key) => typeof key === 'string')
     const otherwise = names.length ? `; if no later code needs it, add '${names.join('.')}' to \`ignore\`` : ''
-    const problem = `changed ${dotted(path, true)}, which is not recorded, so a replay will lack that change`
+    const problem = `changed ${dotted(path, true)}, which is not recorded, so the change is lost when the run resumes`
     const message = `${nameOf(call.request)} ${problem}; return the value, or ${advice}${otherwise}`
     warn(call.scope, 'unrecorded_change', message, call.step)
   }

@@ -68,7 +68,7 @@ export class Broken extends Error {
   readonly code = 'UND_ERR_SOCKET'
 
   constructor() {
-    super("the provider broke its answer off; see the model's step in the run for the cause")
+    super('the provider broke its answer off; run `crane runs show` to see the cause')
   }
 }
 

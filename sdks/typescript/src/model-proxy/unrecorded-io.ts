@@ -21,12 +21,12 @@ const AMBIGUOUS = /(?<!\/v1)\/(messages|responses)$|\/v1\/interactions$/
 export const ADVICE = {
   uninstrumented: 'call instrument() and add the provider to [models] in crane.toml, or use a step',
   unreached:
-    'instrument() does not reach this client, so for a model in [models], create it inside the workflow with ' +
-    "modelUrl('openai'), modelUrl('anthropic') or modelUrl('gemini') as its base URL; or else move it into a step",
+    'move it into a step, or for a model under [models] in crane.toml, create the client inside the workflow with ' +
+    "modelUrl('openai'), modelUrl('anthropic') or modelUrl('gemini') as its base URL",
   unlisted: 'for a model, add its provider to [models] in crane.toml; or else move it into a step',
-  oldNode: 'the model proxy of this node lacks that route, so upgrade the node, or make the call in a step',
+  oldNode: 'this node is too old to record such a request, so upgrade the node, or make the call in a step',
   webSocket:
-    "the model proxy takes no WebSockets, so use the client's HTTP transport, or open and close the connection " +
+    "Crane cannot record WebSockets, so use the client's HTTP transport, or open and close the connection " +
     'inside one step',
 }
 

@@ -56,7 +56,8 @@ export function warnOfSkipped(scope: Scope): void {
 
 function logSkipped(log: (message: string) => void): void {
   for (const message of skipped.values()) {
-    if (!logged.has(message)) outside(() => log(`warning: ${message}; the worker goes on without that patch`))
+    const advice = 'the worker goes on without that patch, so act only if a run gets a warning about it'
+    if (!logged.has(message)) outside(() => log(`warning: ${message}; ${advice}`))
     logged.add(message)
   }
 }

@@ -21,7 +21,7 @@ interface Report {
 
 /** Leaves the only trace of an effect that must not be repeated. */
 export function logUnkept(log: (message: string) => void, once: string | undefined, reason: string): void {
-  const advice = 'if the run asks whether that call had its effect, answer that it did'
+  const advice = 'do not repeat it, and if the run asks about it, give its result with `crane runs answer --assume`'
   if (once) log(`warning: ${once} completed, but its result was not kept: ${reason}; ${advice}`)
 }
 
@@ -54,7 +54,7 @@ export class LateResults {
     const body = output === undefined ? members : `{"output":${output}${call ? ',' : ''}${members.slice(1)}`
     if (this.#add({ task, body, result, onEnd })) return
     onEnd?.()
-    logUnkept(this.nodes.log, result.once, this.#isClosed ? 'the worker stopped' : 'too many results wait')
+    logUnkept(this.nodes.log, result.once, this.#isClosed ? 'the worker stopped' : 'the send queue was full')
   }
 
   /** Waits up to `timeoutMs` for the results, and logs the rest. */

@@ -15,7 +15,7 @@ export function progressItem(
   try {
     item = `${JSON.stringify(from).slice(0, -1)},"data":${encode(data, 'data') ?? 'null'}}`
   } catch (error) {
-    return void log(`progress is not sent: ${describe(error)}`)
+    return void log(`progress was not sent (${describe(error)}); report only plain JSON`)
   }
   const bytes = Buffer.byteLength(item)
   return bytes > PROGRESS_BYTES ? void log(`progress of ${bytes} bytes was not sent; keep it within 64 KiB`) : item

@@ -184,8 +184,8 @@ export class Session {
     } catch (error) {
       if (release.length)
         this.nodes.log(
-          `cannot release ${release.length} tasks to the server (${error}); you need not act, ` +
-            "since other workers get them when this worker's lease ends",
+          `cannot release ${release.length} tasks to the server (${error}); nothing needs doing, ` +
+            'since other workers get them after a timeout',
         )
     }
   }

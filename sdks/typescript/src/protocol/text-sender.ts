@@ -9,6 +9,7 @@ import type { Task } from './messages.js'
 const REQUEST_CHARACTERS = 100_000
 const REQUEST_PIECES = 500
 const REQUEST_MS = 15_000
+const ADVICE = 'only live viewers miss it, so nothing needs doing'
 
 /** The text of one attempt of a tool, a step or a function. */
 export class Text {
@@ -64,7 +65,7 @@ export class TextSender {
       // The node drops the pieces that it has seen, so the request can be repeated.
       await this.nodes
         .request({ method: 'POST', path: '/work/text', body, timeoutMs: REQUEST_MS }, () => this.#isClosed)
-        .catch((error: Error) => this.log(`streamed text is not sent: ${error.message}`))
+        .catch((error: Error) => this.log(`streamed text was not sent (${error.message}); ${ADVICE}`))
       for (const text of taken.keys()) {
         if (text.unsent) continue
         text.sent = undefined

@@ -67,7 +67,8 @@ export class Processes {
     await this.#changed.until(() => isOver() || this.#stops > 1, graceMs)
     await this.#changed.until(isOver, LEAVING_MS)
     for (const { child } of this.#slots) {
-      if (child?.kill('SIGKILL')) this.family.log(`process ${child.pid} of the worker does not stop, and is killed`)
+      const problem = 'did not stop in time, and was killed; check whether a step blocks its event loop'
+      if (child?.kill('SIGKILL')) this.family.log(`process ${child.pid} of the worker ${problem}`)
     }
     await this.#changed.until(isOver)
     if (this.#error) throw this.#error
@@ -121,7 +122,8 @@ export class Processes {
       return this.stop()
     }
     if (readyAt !== undefined && performance.now() > readyAt + HEALTHY_MS) slot.pauseMs = PAUSE_MS.first
-    this.family.log(`${ending}${error ? ` (${error.message})` : ''}; another starts in ${slot.pauseMs / 1000}s`)
+    const advice = `another starts in ${slot.pauseMs / 1000}s, so act only if this repeats`
+    this.family.log(`${ending}${error ? ` (${error.message})` : ''}; ${advice}`)
     slot.isReplacement = true
     slot.timer = setTimeout(() => this.#start(slot), slot.pauseMs)
     slot.pauseMs = Math.min(2 * slot.pauseMs, PAUSE_MS.longest)

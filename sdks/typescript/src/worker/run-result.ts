@@ -76,8 +76,9 @@ export class RunResults {
   onHeld({ run_id, tool }: Task): void {
     // `run` shows the two calls.
     if (this.worker.isBorrowed || isReplayWorker()) return
-    const why = 'it may repeat an effect or skip a recorded call'
-    this.worker.log(`workflow ${tool} of run ${run_id} is held, since ${why}; see crane runs show ${run_id}`)
+    const why = 'its code no longer matches what the run did earlier'
+    const advice = `run \`crane runs show ${run_id}\` to see the difference and how to continue`
+    this.worker.log(`workflow ${tool} of run ${run_id} is held, since ${why}; ${advice}`)
   }
 
   onThrow({ run_id, tool }: Task, error: unknown): void {

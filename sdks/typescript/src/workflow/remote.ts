@@ -91,6 +91,6 @@ function readerOf(
 
 /** The error of a run that would wait for a turn of this workflow. */
 export function onlyStart(name: string): Error {
-  const problem = `workflow "${name}" is a thread's, so a workflow can only start it`
-  return misused(new Permanent(`${problem}, or two threads could wait for each other; use ${name}.start(...)`))
+  const problem = `workflow "${name}" has the option \`thread\`, so another workflow can only start it, not wait for it`
+  return misused(new Permanent(`${problem}; use ${name}.start(...)`))
 }

@@ -106,7 +106,7 @@ export const SETTINGS = [
 ]
 const ARGUMENTS = {
   refuse: refuseInstance,
-  remedy: "pass plain data, or leave it out of the record with the step's option `ignore`, such as [0] or ['db']",
+  remedy: "pass plain data, or tell Crane not to save it with the step's option `ignore`, such as [0] or ['db']",
 }
 
 /** Makes a function a step, whose result is rebuilt from the record by the schema `output`. */
@@ -254,7 +254,8 @@ export function define(
       const why = needsApproval ? 'needs an approval' : isTransaction ? 'is a transaction' : 'is not idempotent'
       throw new CraneError(
         `${place} ${why}, and is called without the context ` +
-          'of a workflow; if a callback has lost it, wrap that in AsyncResource.bind, or call .function on purpose',
+          'of a workflow; call it from a workflow (in a callback, through AsyncResource.bind), ' +
+          'or skip that protection with its .function(...)',
       )
     }
     const value = await stubbed('step', name, fn).apply(self, args)

@@ -154,7 +154,7 @@ export function untilFit(scope: Scope, schema: z.ZodType, build: () => Request):
       const call = Call.of(promise)!
       if (call.isCancelled || scope.attempt.record.usesLegacyRules) throw error
       const problem =
-        `dropped a signal that fails a check of its schema (${error?.message}), and is still waiting; ` +
+        `discarded a signal that fails a check of its schema (${error?.message}), and is still waiting; ` +
         'send one that fits'
       warn(scope, 'unfit_signal', `the wait for ${request.target.slice(SIGNAL.length)} ${problem}`, call.step)
       const next = untilFit(scope, schema, build)

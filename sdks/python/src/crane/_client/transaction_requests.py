@@ -17,8 +17,8 @@ from .._http.transfers import by_content
 from .._http.transport import Transport
 
 _ADVICE = (
-    "which takes effect at once, even if the transaction is rolled back; return what the request needs, and send it "
-    "from the workflow"
+    "which takes effect at once, even if the transaction is rolled back; move that call out of the transaction, "
+    "into the workflow"
 )
 
 

@@ -172,8 +172,9 @@ def refused(attempt: Attempt, entry: Entry, refusal: ApiError) -> bool:
         outbox.is_careful = True
         outbox.restore(entry)
     elif entry.results and entry.results[0].changes:
-        result, problem = entry.results[0], f"the changes of {entry.results[0].call.form.what} cannot be sent: {reason}"
-        warn(result.call.scope, "unrecorded_change", f"{problem}; let it return less, or list their paths in `ignore`")
+        result = entry.results[0]
+        problem = f"{result.call.form.what} changed its arguments, but the server refused to save that ({reason})"
+        warn(result.call.scope, "unrecorded_change", f"{problem}; let the step return the new values instead")
         result.changes = None
         outbox.restore(entry)
     elif entry.results and not (result := entry.results[0]).is_replaced:
@@ -184,7 +185,8 @@ def refused(attempt: Attempt, entry: Entry, refusal: ApiError) -> bool:
         result.is_replaced, result.call.body.written = True, None
         outbox.restore(entry)
     elif entry.publications:
-        warn(attempt.root, "lost_publication", f'a value of "{entry.publications[0].name}" cannot be sent: {reason}')
+        problem = f'the server refused to publish a value of "{entry.publications[0].name}" ({reason})'
+        warn(attempt.root, "lost_publication", f"{problem}; the run went on without it, so correct that ctx.publish")
     elif entry.notes:
         attempt.fail(Error(f"cannot use the model proxy of the node, which may need an upgrade: {reason}"))
     elif entry.calls and entry.calls[0].form.is_map and refusal.status == 413:

@@ -128,7 +128,7 @@ class Question:
                     scope,
                     "misuse",
                     f"{when.what} raised {describe(error)}, so the call asks for approval; "
-                    "let that function return a bool",
+                    "fix that function so that it returns True or False",
                 )
         option = dict(self.fixed)
         if text:

@@ -54,8 +54,8 @@ def tend(attempt: "Attempt", now: float) -> None:
         elif passed.number and passed.rival and attempt.has_rules and not attempt.outbox.missed:
             reason = (
                 f"a timer set by {passed.name} fired earlier in this run, "
-                "but the code did not set it again when the run resumed, "
-                'so it may now take another branch; restore that timer, or answer "repeat" to make the new call anyway'
+                "but the code did not set it again when the run resumed; "
+                'restore that timer, or answer "repeat" with `crane runs answer` to continue without it'
             )
             id = f"{order.scope.id}/{passed.name[:40]}/{passed.number}"
             attempt.outbox.missed = encode({"id": id.encode("ascii", "replace").decode(), "reason": reason})

@@ -300,8 +300,8 @@ def _check_lease(call: Call, scope: Scope) -> None:
     """The lease was good when the start arrived, but the body may have waited since, as for a blocked loop."""
     if not scope.attempt.host.lease.covers(scope.asked_at):
         raise NoEffect(
-            f"{call.form.what} did not begin, because its worker was paused or cut off for a whole lease; "
-            "it had no effect, so retry the run if the step has no attempt left"
+            f"{call.form.what} did not begin, because its worker was paused or disconnected for too long; "
+            "it had no effect, so if the run fails, continue it with `crane runs retry`"
         )
 
 
@@ -351,7 +351,8 @@ def _failure(call: Call, scope: Scope, error: BaseException) -> _Outcome:
         failure = Failure.caused(failure.kind, "outcome_unknown", failure.message, failure.retry_after)
     if not (is_signal or verdicts.is_deliberate(error) or verdicts.is_recorded(error)):
         run_id = scope.attempt.task["run_id"]
-        log.warning("attempt %d of step %s in run %s failed: %s", scope.number, scope.step, run_id, failure.message)
+        message = "attempt %d of step %s in run %s failed: %s; run `crane runs show` to see whether it is retried"
+        log.warning(message, scope.number, scope.step, run_id, failure.message)
     sent = _sent(scope, error, failure)
     if failure.kind == "transient" and unless.names(call.form.unless, error):
         sent["final"] = True

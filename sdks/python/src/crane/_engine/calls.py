@@ -279,7 +279,8 @@ def result(call: Call) -> Any:
         warn(call.scope, "changed_value", f"{call.form.what} at {call.place} {problem}", call.step)
     elif call.origin and recorded_errors.is_cut(call.error):
         problem = (
-            "raised an exception group whose members could not all be recorded; catch it in the step, and raise fewer"
+            "raised an exception group whose members could not all be recorded; "
+            "catch it in the step, and raise a smaller one"
         )
         warn(call.scope, "changed_value", f"{call.form.what} at {call.place} {problem}", call.step)
     raise error

@@ -73,10 +73,7 @@ class Watch:
         """Takes the snapshots before the body first runs here, and goes on from where a failed attempt has ended."""
         attempt = call.scope.attempt
         if call.id in attempt.record.overlapped:
-            problem = (
-                "ran again on objects whose changes a concurrent step had recorded, "
-                "so it may make its own changes twice"
-            )
+            problem = "ran again on objects that a concurrent step had changed, so it may make its own changes twice"
             self._warn(call, f"{problem}; give each step its own object, or let it return what it adds")
         known = None
         if self._snapshots is None:
@@ -105,7 +102,7 @@ class Watch:
         for reason in list(dict.fromkeys(comparison.lost))[:4]:
             self._warn(
                 call,
-                f"made a change that a replay will lack: {reason}; "
+                f"made a change that is lost when the run resumes: {reason}; "
                 "return the new value, or list that path in the step's `ignore` if no later code needs it",
             )
         changes = comparison.changes
@@ -115,7 +112,7 @@ class Watch:
         changes = self._recorded = earlier + changes
         scope.attempt.progress.changes += bool(changes or comparison.lost)
         if changes and not scope.attempt.has_rules:
-            self._warn(call, f"changed {changes[0]['path']}, which the server cannot record; upgrade Crane there")
+            self._warn(call, f"changed {changes[0]['path']}, which the server is too old to save; upgrade the server")
         elif changes:
             self._check_overlaps(call)
             running = [other.id for other in self._beside if other in scope.attempt.calls.bodies]
@@ -151,7 +148,7 @@ class Watch:
         except Exception as error:
             self._warn(
                 call,
-                f"has arguments whose changes cannot be seen ({type(error).__name__}); "
+                f"got arguments that Crane could not check for changes ({type(error).__name__}); "
                 "pass plain data, or return what the step changes",
             )
         self._seen = seen
@@ -165,7 +162,7 @@ class Watch:
         self._snapshots = (self._snapshots or {}) | kept
         try:
             if replaced := self.given.hand_back(call):
-                problem = f"changed {replaced[0]}, and so replaced what other code had put there since the call"
+                problem = f"changed {replaced[0]}, and overwrote a value that other code had set since the call"
                 self._warn(call, f"{problem}; give the step its own object, or let it return the value")
         except Exception as error:
             self._warn(
@@ -213,8 +210,8 @@ class Watch:
             except Exception as error:
                 self._warn(
                     call,
-                    f"changed {change['path']}, which the replay could not do again ({error!r}); "
-                    "return the new value instead",
+                    f"changed {change['path']}, but Crane could not reapply that when the run resumed ({error!r}); "
+                    "let the step return the new value instead",
                 )
 
     def _holders(self) -> dict[str, Any]:
@@ -283,8 +280,8 @@ def check_variables(call: Call, before: contextvars.Context) -> None:
     for variable, value in contextvars.copy_context().items():
         if before.get(variable, before) is not value and _belongs_to_user(variable):
             message = (
-                f"{call.form.what} at {call.place} left the context variable {variable.name} changed, which its "
-                "caller does not see in a replay; return the value, and set the variable in the workflow"
+                f"{call.form.what} at {call.place} changed the context variable {variable.name}, and that change is "
+                "lost when the run resumes; return the value, and set the variable in the workflow"
             )
             warn(call.scope, "unrecorded_change", message, call.step)
 

@@ -44,7 +44,7 @@ def make(attempt: "Attempt", call: Call, is_last: bool = False) -> bool:
     if scope.call and scope.call.form.transaction:
         raise Permanent(
             f'{call.form.what} is called inside the transaction "{scope.call.form.target}", which could not roll '
-            "it back; call it before or after"
+            "it back; call it before or after the transaction"
         )
     record, origin = attempt.record, call.origin
     if origin and len(origin.namesakes) > 1:

@@ -59,8 +59,8 @@ class Given:
             lost = "an argument"
         if lost:
             message = (
-                f"{call.form.what} at {call.place} was not run, because {lost} changed after the call was "
-                "recorded, and cannot be restored; pass a copy, or change it only after the step has ended"
+                f"{call.form.what} at {call.place} was not run, because {lost} changed after the step was "
+                "called; pass a copy, or change it only after the step has ended"
             )
             warn(call.scope, "unrecorded_change", message, call.step)
             self.copies, call.body.function = None, functools.partial(_refuse, message)

@@ -194,12 +194,15 @@ class Host:
             if call.form.is_once and not scope.is_closed:
                 message = (
                     "step %s of run %s is still running, but its result no longer counts: %s; "
-                    "check whether it has its effect before you repeat it"
+                    "check what the step did before you run it again"
                 )
                 log.warning(message, scope.step, attempt.task["run_id"], reason)
         if reason == "diverged" and "replay_of" not in attempt.task["workflow"]:
-            message = "run %s is held, because it may repeat an effect or skip a recorded call; see `crane waits`"
-            log.warning(message, attempt.task["run_id"])
+            message = (
+                "run %s is held, because its code no longer matches what the run did earlier; "
+                "run `crane runs show %s` to see the difference and how to continue"
+            )
+            log.warning(message, attempt.task["run_id"], attempt.task["run_id"])
         if reason not in ("ended", "shutdown"):
             self.sender.skipped.watch(attempt)
         attempt.abandon()

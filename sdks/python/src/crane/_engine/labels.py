@@ -29,5 +29,5 @@ class ReadLabels:
         if self._labels != self._before:
             self._before = dict(self._labels)
             problem = f"ctx.labels, read at {self._place}, was changed, but a run keeps the labels that it started with"
-            advice = "set them with .options(labels=...), or change a copy"
+            advice = "set them when you start the run, with .options(labels=...), or change a copy"
             warn(scope, "unrecorded_change", f"{problem}; {advice}")

@@ -73,7 +73,8 @@ class Lenient(Returns):
             with suppress(Exception):
                 if place := _difference(value, self.read(other), _ROOT):
                     problem = f"has digits at {general(place)} that may have been an integer above 64 bits"
-                    return _warn(call, f"{problem}, and come back as a string; declare that place as int or str")
+                    advice = "declare that field as only int or only str"
+                    return _warn(call, f"{problem}, and come back as a string; {advice}")
 
 
 class OfStep(Lenient):
@@ -135,8 +136,8 @@ class OfStep(Lenient):
             return packed
         if (again := self.validated_again(value, stored)) and (kept := self._keep_validated(call, value, data)):
             return kept
-        advice = "declare a type that describes it exactly, or none"
-        _warn(call, again or f"comes back changed at {general(place)}; {advice}")
+        advice = "declare a return type that describes it exactly, or remove the return type"
+        _warn(call, again or f"comes back changed at {general(place)} once it is saved as JSON; {advice}")
         return data
 
     def take(self, call: Call, data: bytes) -> Any:
@@ -178,7 +179,7 @@ class OfStep(Lenient):
         if call.body.written is None and (call.form.undo or not self._is_packable):
             with suppress(Exception):
                 if problem := self.validated_again(self._build(data, is_validated=True), data):
-                    _warn(call, f"is not recorded as validated, so in a fork or an evaluation it {problem}")
+                    _warn(call, f"would differ in a fork or an evaluation of this run, where it {problem}")
 
     def _keep_validated(self, call: Call, value: object, data: bytes) -> bytes | None:
         """Records instances that only their validators keep from coming back: packed, or else as JSON with a mark."""

@@ -98,9 +98,8 @@ class Unrecorded:
 def report(call: Call, path: str, advice: str) -> None:
     """Gives the warning."""
     _warned.setdefault(call.scope.attempt, set()).add(call.place)
-    problem = (
-        f"{call.form.what} at {call.place} changed {path}, which is not recorded, so a replay will lack that change"
-    )
+    outcome = "which is not recorded, so the change is lost when the run resumes"
+    problem = f"{call.form.what} at {call.place} changed {path}, {outcome}"
     warn(call.scope, "unrecorded_change", f"{problem}; {advice}", call.step)
 
 

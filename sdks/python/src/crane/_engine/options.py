@@ -388,7 +388,7 @@ def _written(options: dict[str, Any], what: str, final: unless.Classes) -> dict[
         policy = {"max_attempts": retry} if isinstance(retry, int) else cast(Mapping[str, Any], retry)
         check(policy, Retry, f"the retry of {what}")
         if "within" in policy and "max_attempts" in policy:
-            raise ValueError(f"the retry of {what} has both within and max_attempts; within replaces that limit")
+            raise ValueError(f"the retry of {what} has both within and max_attempts; remove one of the two")
         written["retry"] = with_durations(policy, "initial", "max", "within")
         written["retry"].pop("unless", None)
         if final:

@@ -19,7 +19,7 @@ from .warnings import warn
 carried = contextvars.ContextVar[tuple[Scope, bool] | None]("crane_carried", default=None)
 """In a job: the scope that has submitted it, and whether that may block the worker's loop until the job has ended."""
 
-OUTLIVED = "the code that submitted the job ended first; wait for the job"
+OUTLIVED = "the code that submitted the job ended first; wait for the job's result before you return"
 
 _starters: "weakref.WeakKeyDictionary[threading.Thread, weakref.ref[Any]]" = weakref.WeakKeyDictionary()
 
@@ -61,7 +61,7 @@ def keeps_tool_out(scope: Scope, form: Form) -> bool:
     if has_outlived(scope):
         run_plainly(scope, form.what, OUTLIVED)
     elif carried.get() == (scope, True):
-        run_plainly(scope, form.what, "async code may block while it waits for the job; use asyncio.to_thread")
+        run_plainly(scope, form.what, "waiting for the job could block async code; use asyncio.to_thread instead")
     else:
         return False
     return True

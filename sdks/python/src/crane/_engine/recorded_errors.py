@@ -49,8 +49,8 @@ class _StandIn(CallFailed):
 
     def __getattr__(self, name: str) -> Any:
         raise AttributeError(
-            f'the {vars(self).get("type")} of step {vars(self).get("step")} has no "{name}" here, because the record '
-            "keeps only small attributes that are data; catch it inside the step, and return or raise what you need"
+            f'the {vars(self).get("type")} of step {vars(self).get("step")} has no "{name}" here, because Crane '
+            "saves only small attributes that are data; catch it inside the step, and return or raise what you need"
         )
 
 

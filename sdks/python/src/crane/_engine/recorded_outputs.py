@@ -107,13 +107,13 @@ class Returns:
         shown = data[:200].decode(errors="ignore")
         failure = (TypeError if layout.has_secrets else Unfit)(
             f"the output of {self.what} does not fit its declared type: {'; '.join(problems)}. "
-            f"It was recorded as {shown}; change the type, or what is returned"
+            f"It was recorded as {shown}; correct the value or the declared type"
         )
         problem = re.sub(r"\[\d+\]", "[]", problems[0])
         vars(failure)["problems"] = "; ".join(problems)
         vars(failure)["advice"] = (
             f"does not fit its declared type ({problem}), so its caller gets plain JSON; "
-            "change the type, or what is returned"
+            "correct the value or the declared type"
         )
         raise failure
 

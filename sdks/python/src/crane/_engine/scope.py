@@ -150,6 +150,6 @@ def running_scope(caller: str) -> Scope:
     if scope := current.get():
         return scope
     raise RuntimeError(
-        f"{caller} is called outside of a workflow; start one with its `run` or `start`. A thread gets the "
-        "workflow's context from asyncio.to_thread or contextvars.copy_context().run"
+        f"{caller} is called outside of a workflow; call it in a @crane.workflow function, and start any "
+        "thread there with asyncio.to_thread or contextvars.copy_context().run"
     )

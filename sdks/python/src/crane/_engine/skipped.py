@@ -65,9 +65,9 @@ class SkippedCalls:
         if call.form.is_wait or call.form.is_pure or not (place := _place_of_clean_up()):
             return
         message = hidden(
-            f"the call of {call.form.what} at {place[-_PLACE_CHARACTERS:]} was skipped, because a workflow makes no "
-            "calls once it is cancelled or has timed out, or its caller has dropped it; give the step that it cleans "
-            "up after the option clean_up=STEP, which runs however the run ends"
+            f"the call of {call.form.what} at {place[-_PLACE_CHARACTERS:]} was skipped, because the code around it "
+            "was cancelled or timed out; if it releases a resource, move it to the option clean_up=STEP of the step "
+            "that acquires the resource"
         )
         with self._changed:
             messages = self._messages.get(attempt)

@@ -22,7 +22,7 @@ if TYPE_CHECKING:
 LONGEST_SECONDS = 3600.0
 """A timer that is further away does not keep a function in memory."""
 
-_ADVICE = "use ctx.sleep, or the `timeout` of a wait, of a step, or of the crane.Approve that a step waits for"
+_ADVICE = "use ctx.sleep instead, or the `timeout` option of a wait, a step or a crane.Approve"
 _TIMED = {function.__code__.co_filename for function in (asyncio.sleep, asyncio.wait, asyncio.wait_for)}
 # The name and the place of the user's code behind a task of nothing but asyncio, such as `create_task(sleep(5))`.
 _makers: "weakref.WeakKeyDictionary[Any, tuple[str, str]]" = weakref.WeakKeyDictionary()
@@ -81,7 +81,7 @@ class Timer:
                 f"timers such as the one at {self.place} fired too often to be recorded; {_ADVICE}",
             )
         elif not self._arrival and scope.open and not scope.is_closed:
-            problem = "fired on an event loop of its own while a call was running, so their order was not recorded"
+            problem = "fired on an event loop of its own during a call, so a resumed run may see them in another order"
             warn(scope, "local_timer", f"the timer at {self.place} {problem}; define the workflow with `async def`")
         if waits:
             attempt.host.idle.watch(attempt)
@@ -112,11 +112,11 @@ def drop(attempt: "Attempt") -> None:
         if timer.is_pending:
             is_far = timer.due > time.monotonic() + LONGEST_SECONDS
             why = (
-                "it is more than an hour away"
+                "the timer was more than an hour away"
                 if is_far
                 else "the worker could not keep it in memory, for example for lack of slots"
             )
-            problem = f"may never fire: the workflow was suspended, since {why}"
+            problem = f"may never fire: the waiting workflow was unloaded, since {why}"
             warn(timer.scope, "local_timer", f"the timer at {timer.place} {problem}; {_ADVICE}")
 
 

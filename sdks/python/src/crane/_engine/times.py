@@ -16,7 +16,7 @@ from .scope import Scope
 from .warnings import warn
 
 _REMOVED_WAIT = (
-    "a wait between two reads of ctx.now() was removed, so the second read got the time of the first; "
+    "new code removed a wait between two reads of ctx.now(), so the second read got the time of the first; "
     "check what this run did with that time, and let other runs finish on the old code"
 )
 

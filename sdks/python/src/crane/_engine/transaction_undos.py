@@ -70,8 +70,8 @@ class TransactionUndo:
             except Exception as error:
                 if connection.commit is Commit.CONFIRMED:
                     message = (
-                        "%s of run %s committed, but a hook after that raised %s; "
-                        "no hook is repeated, so check whether its work is missing"
+                        "%s of run %s committed, but a commit hook raised %s; "
+                        "Crane does not repeat hooks, so check whether their work is missing, and do it by hand"
                     )
                     return log.warning(message, self._row.what, self._context.run_id, describe(error))
                 if connection.has_called:

@@ -31,7 +31,8 @@ from .warnings import warn
 
 log = logging.getLogger("crane")
 
-_IN_DOUBT = "may have committed, and waits for its database to tell, so check that the database is up"
+_IN_DOUBT = "may have committed, but the database did not confirm it; check that the database is up"
+_CROWDED = "waits for a free connection; if this lasts, allow more connections in the pool or the database"
 _VALIDATED = b'{"$validated":'
 
 
@@ -109,7 +110,7 @@ class Transaction:
             self._log_wait(_IN_DOUBT, describe(error))
         elif self._connection and not self._connection.has_called and is_crowded(error):
             self._stop_clock()
-            self._log_wait("waits for a free connection", describe(error))
+            self._log_wait(_CROWDED, describe(error))
         else:
             # After the deadline, the host's clock is about to report the timeout.
             is_passing = isinstance(error, AnotherTry) or is_conflict(error) or self._is_late()
@@ -191,7 +192,7 @@ class Transaction:
                 return True
             if connection.is_queued():
                 self._restart_clock()
-                self._log_wait("waits for a free connection", "its pool has lent all")
+                self._log_wait(_CROWDED, "all connections of the pool are in use")
                 return True
             connection.cut()
         if self._is_settled:
@@ -202,13 +203,13 @@ class Transaction:
         return True
 
     def _warn_of_hook(self, problem: str) -> None:
-        advice = "later hooks may not have run, and none is repeated, so move work that must happen into a step"
-        warn(self._scope, "failed_hook", f"{self._row.what} committed, but a hook after that {problem}; {advice}")
+        advice = "later hooks may not have run, so check their work, and move work that must happen into a step"
+        warn(self._scope, "failed_hook", f"{self._row.what} committed, but a commit hook {problem}; {advice}")
 
     def _log_wait(self, state: str, reason: str) -> None:
         if reason != self._logged:
             self._logged = reason
-            log.warning("%s of run %s %s: %s", self._row.what, self._scope.attempt.task["run_id"], state, reason)
+            log.warning("%s of run %s %s (%s)", self._row.what, self._scope.attempt.task["run_id"], state, reason)
 
     def _restart_clock(self) -> None:
         self._scope.deadline = time.monotonic() + self._timeout

@@ -186,7 +186,7 @@ def report_dropped(scope: Scope, places: set[Path], state: object) -> None:
     """Warns of the fields that a typed read has dropped, unless the new state has them all the same."""
     if names := sorted(dotted(("state", *one)).replace("[0]", "[]") for one in places if not dropped.has(state, one)):
         listed = ", ".join(names[:_MOST_NAMED]) + (" and more" if len(names) > _MOST_NAMED else "")
-        problem = f"the turn erased {listed}, which the type in ctx.state lacks and other code may need"
+        problem = f"the turn erased {listed}, because the type given to ctx.state lacks those fields"
         warn(scope, "dropped_fields", f'{problem}; use pydantic models with extra="allow", which keep unknown fields')
 
 

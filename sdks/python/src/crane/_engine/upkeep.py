@@ -189,7 +189,8 @@ def _time_out(attempt: Attempt, now: float) -> None:
         if scope.deadline is not None and now >= scope.deadline and not scope.is_closed:
             if scope.outlasts and scope.outlasts():
                 continue
-            message = f"{call.form.what} did not end within its timeout of {call.form.timeout:g}s"
+            advice = "increase its option `timeout` if it needs longer"
+            message = f"{call.form.what} did not end within its timeout of {call.form.timeout:g}s; {advice}"
             error = Failure("timeout", message).members(attempt.accepts_cause)
             running_steps.cut_off(attempt, scope, error | trace(attempt.task, "", scope.logged))
 

@@ -149,5 +149,5 @@ def is_misuse(error: Exception) -> bool:
 def warn_of_abandoned(call: Call) -> None:
     """Warns of an at-most-once step that has succeeded in this process, although its caller has given it up."""
     problem = "had its effect, although its caller stopped waiting for it"
-    advice = "check whether you want that effect, and always await such a call until it ends"
+    advice = "reverse what it did if you do not want that, and always await such a call until it ends"
     warn(call.scope, "abandoned_effect", f"{call.form.what} {problem}; {advice}", call.step)

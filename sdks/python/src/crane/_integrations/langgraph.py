@@ -24,7 +24,7 @@ def check_put(store: object, put_ops: object, /) -> None:
     if put_ops and (scope := current.get()) and scope.call and _maker(store, scope) not in (None, scope.id):
         message = (
             f"{scope.call.form.what} at {frames.users_place()} wrote to an InMemoryStore that the workflow "
-            "created, so a replay will lack that write; "
+            "created, so that write is lost when the run resumes; "
             "create the store outside of the workflow, and wrap it in crane.recorded"
         )
         warn(scope, "unrecorded_change", message)
@@ -36,7 +36,7 @@ def check_checkpointer(graph: Any, /) -> None:
     if scope and hasattr(saver, "get_tuple") and _maker(saver, scope) is None:
         message = (
             f"the graph at {frames.users_place()} has a {type(saver).__name__} that outlives the workflow, so a "
-            "replay would continue from its own later checkpoints; make a new InMemorySaver inside the workflow"
+            "resumed run would load checkpoints that are ahead of it; make a new InMemorySaver inside the workflow"
         )
         warn(scope, "unrecorded_io", message)
 

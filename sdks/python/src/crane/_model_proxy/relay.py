@@ -148,7 +148,7 @@ class Relay:
         self._checksum = zlib.crc32(data, self._checksum)
         self._ids.note(self._traffic, data, self._is_stream)
         if self._is_broken and not data:
-            raise self._break_error("the provider broke its answer off; see the model's step in the run for the cause")
+            raise self._break_error("the provider broke its answer off; run `crane runs show` to see the cause")
         return data
 
     def close(self) -> None:

@@ -28,7 +28,7 @@ _HARMLESS = (
 _CLIENTS = ("aiohttp.", "dspy.", "http.client.", "urllib3.")
 _WEBSOCKETS = ("httpx_ws.", "websocket.", "websockets.")
 _USE_HTTP = (
-    "the model proxy takes no WebSockets, so use the client's HTTP transport, or open and close the connection inside "
+    "Crane cannot record WebSockets, so use the client's HTTP transport, or open and close the connection inside "
     "one step"
 )
 _GIVE_URL = "make the client inside the workflow with crane.model_url(...) as its base URL, or make the call in a step"
@@ -74,7 +74,7 @@ def report_model_call(scope: Scope, url: str) -> None:
 
 def report_old_node(url: str) -> None:
     """Like `report_io`, for a request on a route that the node lacks."""
-    advice = "the model proxy of this node lacks that route, so upgrade the node, or make the call in a step"
+    advice = "this node is too old to record such a request, so upgrade the node, or make the call in a step"
     report_io(f"a model's client to {routes.place(url)}", advice)
 
 

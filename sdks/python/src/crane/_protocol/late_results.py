@@ -43,7 +43,7 @@ class Completed:
         if self.is_once:
             message = (
                 "step %s of run %s completed, but its result was not kept: %s; "
-                "if the run asks whether that call had its effect, answer that it did"
+                "do not repeat it, and if the run asks about it, give its result with `crane runs answer --assume`"
             )
             log.warning(message, self.step, self.run_id, reason)
 
@@ -89,7 +89,7 @@ class LateResults:
         else:
             body = b'{"output":%b%b%b' % (outcome, b"," if members else b"", encode(members)[1:])
         if not (is_added := self._add(_Report(completed.task, body, completed, on_done))):
-            completed.log_unkept("the worker stopped" if self._is_closed else "too many results wait")
+            completed.log_unkept("the worker stopped" if self._is_closed else "the send queue was full")
         return is_added
 
     def close(self, timeout: float) -> None:

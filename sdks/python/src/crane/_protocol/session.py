@@ -221,8 +221,8 @@ class Session:
         except Error as error:
             if release:
                 log.warning(
-                    "cannot release %d tasks to the server (%s); you need not act, "
-                    "since other workers get them when this worker's lease ends",
+                    "cannot release %d tasks to the server (%s); nothing needs doing, "
+                    "since other workers get them after a timeout",
                     len(release),
                     error,
                 )

@@ -107,4 +107,5 @@ class TextSender:
             try:
                 self._nodes.request("POST", "/work/text", body, lambda: self._is_closed, _REQUEST_SECONDS)
             except Error as error:
-                log.warning("streamed text is not sent: %s", error)
+                advice = "only live viewers miss it, so nothing needs doing"
+                log.warning("streamed text was not sent (%s); %s", error, advice)

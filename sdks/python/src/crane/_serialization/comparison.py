@@ -99,15 +99,15 @@ def _other_class(value: Any, back: Any, declared: Declared) -> str | None:
     problem = f"is {named(sent)}, but arrives as {'another value' if back is _ABSENT else named(got)}"
     if declared.is_untyped:
         # Its JSON form is documented for this use.
-        return None if sent is Failed else f"{problem}; declare its type there, or send plain JSON"
+        return None if sent is Failed else f"{problem}; declare its type in the receiver, or send plain JSON"
     if sent is defaultdict and got is dict and declared.keys.is_untyped:
-        return f"{problem}; declare its type there, or convert it with dict()"
+        return f"{problem}; declare its type in the receiver, or convert it with dict()"
     if type(value) in declared.classes:
         if len(set(declared.classes) - {type(None)}) < 2:
             return None if sent in PLAIN else f"{problem}; check the serializers and validators of its type"
         return f"{problem}, since both have the same JSON; declare one type, or records with a Literal field as a tag"
     if fields(value) is not None and issubclass(sent, got) and got is not dict:
-        return f"{problem}; declare its own class there, or convert it first"
+        return f"{problem}; declare its own class in the receiver, or convert it first"
     return None
 
 
@@ -172,7 +172,8 @@ def _mapping(value: Mapping[Any, Any], back: Any, declared: Declared, is_field: 
         return _first(parts, is_field, depth)
     if len(value) != len(theirs):
         is_merged = len(from_json(encode(dict.fromkeys(value)))) < len(value)
-        return Change((), "has keys with the same JSON, of which one arrives; use strings") if is_merged else None
+        problem = "has keys with the same JSON, so only one of them arrives; use strings as keys"
+        return Change((), problem) if is_merged else None
     if found := _first(((0, *pair, declared.keys) for pair in zip(value, theirs, strict=True)), is_field, depth):
         return Change((), f"has a key that {found.problem}")
     pairs = zip(value.items(), theirs.values(), strict=True)

@@ -87,7 +87,7 @@ class _Family:
                 return
             if process.ready_at is not None and time.monotonic() > process.ready_at + _STABLE_SECONDS:
                 pause = _FIRST_PAUSE_SECONDS
-            log.warning("the worker's process %s; starting another in %gs", how, pause)
+            log.warning("the worker's process %s; starting another in %gs, so act only if this repeats", how, pause)
             await asyncio.wait([self.stop], timeout=pause)
             pause, is_replacement = min(2 * pause, _LONGEST_PAUSE_SECONDS), True
 

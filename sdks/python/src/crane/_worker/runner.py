@@ -241,7 +241,9 @@ class Runner:
             return
         delay = time.monotonic() - received
         if delay > 1:
-            log.warning("the event loop was blocked for %.1fs; define tools that block without `async`", delay)
+            log.warning(
+                "the event loop was blocked for %.1fs; remove `async` from tools that make blocking calls", delay
+            )
         for task in tasks:
             context = Context.of(task)
             context.deadline -= delay
@@ -428,7 +430,7 @@ class Runner:
         log.log(
             logging.WARNING if _is_once(tool) else logging.INFO,
             "the call of %s in step %s of run %s %s, but its result no longer counts: %s; "
-            "`crane runs show` tells what became of the step",
+            "run `crane runs show` to see what became of the step",
             job.task["tool"],
             job.context.step,
             job.context.run_id,

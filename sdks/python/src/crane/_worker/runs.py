@@ -177,7 +177,7 @@ class Launch:
         if waits:
             self.refuse_waiting()
         if waits and (scope := current.get()) and not scope.call:
-            raise RuntimeError(f"a workflow cannot wait for a run; call {name}(...) like a function, which records it")
+            raise RuntimeError(f"a workflow cannot wait for a run; call {name}(...) directly instead of its .run(...)")
         if replay_worker.is_active() and (scope := current.get()) and not recorded_requests.recording():
             problem = f'a replay cannot start a run of "{name}"; start it in a step, which a replay does not repeat'
             with scope.attempt.host.lock:

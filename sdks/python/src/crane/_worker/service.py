@@ -480,7 +480,8 @@ def _compare_protections(tool: Tool[..., Any], stored: dict[str, Any]) -> None:
             message = 'tool "%s" keeps the %s of an earlier declaration; to remove it, declare the tool with %s=False'
             log.warning(message, tool.name, name, name)
         elif tool.settings.get(name) and not is_stored:
-            message = 'tool "%s" is served without its %s, since the declaration of another worker holds; add it there'
+            message = 'tool "%s" is served without its %s, because another worker declared it without that option; '
+            message += "add the option in that worker's code"
             log.warning(message, tool.name, name)
 
 

@@ -69,9 +69,8 @@ class Remote:
 
 def only_started(workflow: str) -> RuntimeError:
     """The error for a run that would wait for a turn of a thread."""
-    problem = f'workflow "{workflow}" is a thread\'s, so a workflow can only start it'
-    advice = f"or two threads could wait for each other; use {workflow}.start(...)"
-    return misused(without_retry(RuntimeError(f"{problem}, {advice}")))
+    problem = f'workflow "{workflow}" has the option `thread`, so another workflow can only start it, not wait for it'
+    return misused(without_retry(RuntimeError(f"{problem}; use {workflow}.start(...)")))
 
 
 def named(

@@ -63,6 +63,6 @@ def successor(call: Call, error: Unfit) -> Call:
     if later and not any(id.startswith(hashed) for id in later):
         raise error
     name, problem = call.form.target.removeprefix("signal:"), error.advice.rpartition(", so ")[0]
-    message = f"the wait for {name} dropped a signal that {problem}, and is still waiting; send one that fits"
+    message = f"the wait for {name} discarded a signal that {problem}, and is still waiting; send one that fits"
     warn(scope, "unfit_signal", message, call.step)
     return Call(scope, call.form, hashed, call.members, call.returns)

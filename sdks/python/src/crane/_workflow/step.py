@@ -39,7 +39,7 @@ R = TypeVar("R", covariant=True)
 T = TypeVar("T")
 S = TypeVar("S")
 
-_ADVICE = 'pass plain data, a model or a dataclass, or leave it out of the record with @crane.step(ignore=["NAME"])'
+_ADVICE = 'pass plain data, a model or a dataclass, or tell Crane not to save it with @crane.step(ignore=["NAME"])'
 _RUNS_LOOP = frozenset({"run", "run_sync", "run_until_complete", "result", "async_to_sync"})
 
 _defined: "dict[object, list[tuple[Definer, weakref.ref[_Source]]]]" = {}
@@ -375,9 +375,9 @@ class LocalStep:
             option = "approve=True" if self.form.needs_approval else "idempotent=False"
             option = "@crane.transaction" if self.form.transaction else "reconcile" if self.form.reconciles else option
             error = RuntimeError(
-                f"{self.source.what} has {option}, but is called outside of a workflow, where nothing would protect "
-                "it. A thread gets the workflow's context from asyncio.to_thread or contextvars.copy_context().run; "
-                f"to call it unrecorded, use {self.source.name}.function(...)"
+                f"{self.source.what} has {option}, but is called outside of a workflow, where Crane cannot enforce "
+                "that; call it from a workflow (in a thread, through asyncio.to_thread or "
+                f"contextvars.copy_context().run), or skip that protection with {self.source.name}.function(...)"
             )
             raise misused(error, scope or pool_jobs.suspect())
 

@@ -134,8 +134,8 @@ class Tool(Generic[P, R]):
         asks = self.remote.form.question or (self.remote.form.needs_approval and is_in_tool.get())
         option = "approve" if asks else next(filter(self.settings.get, PROTECTIONS), None)
         if option and (hosts or is_in_tool.get()):
-            problem = f'tool "{self.name}" has {option}, but is called as a plain function, which nothing would protect'
-            advice = f"call it from a workflow or a plan, or unprotected as {self.name}.function(...)"
+            problem = f'tool "{self.name}" has {option}, but is called as a plain function, so Crane cannot enforce it'
+            advice = f"call it from a workflow or a plan, or skip that protection with {self.name}.function(...)"
             raise misused(RuntimeError(f"{problem}; {advice}"))
         return stubbed(self)(*args, **kwargs)
 
@@ -250,7 +250,7 @@ class Tool(Generic[P, R]):
         for parameter in described.parameters:
             if parameter.kind in (parameter.POSITIONAL_ONLY, parameter.VAR_POSITIONAL):
                 raise TypeError(
-                    f'invalid parameter "{parameter}" of {self.kind} "{self.name}"; steps pass input by name'
+                    f'invalid parameter "{parameter}" of {self.kind} "{self.name}"; use only named parameters'
                 )
             if parameter.kind is parameter.VAR_KEYWORD:
                 config["extra"] = "allow"
@@ -290,7 +290,7 @@ class Tool(Generic[P, R]):
         return ([self._method_problem()] if self.is_unbound_method else []) + [
             f'tool "{self.name}" gets the default for the excluded field "{member.name}" of a '
             f"{getattr(record.cls, '__name__', 'dictionary')} that comes from an output; "
-            "pass it in a parameter of its own"
+            "pass that field in a parameter of its own"
             for record in self._layout.records
             for member in record.members
             if member.is_excluded and not member.is_required
