@@ -8,7 +8,7 @@ import { MessageChannel } from 'node:worker_threads'
 import { isBun, isDeno } from './runtimes.js'
 
 const RESOURCE_TYPE = 'Crane'
-/** The symbols by which a resource of Node holds its values: one for each storage, or from Node 24 on one for all. */
+/** The symbols by which a resource of Node holds its values: one for each storage, or one for all. */
 const NODE_SYMBOLS = ['kResourceStore', 'context_frame']
 
 /** Calls a function with certain values in all storages. What it sets with `enterWith` reaches no other function. */
@@ -32,7 +32,7 @@ export function currentContext(): AsyncContext {
   return (fn) => inCopyOf(resource, fn)
 }
 
-/** Calls a function in the context of a resource. Before Node 24, `enterWith` would change the resource itself. */
+/** Calls a function in a copy of a resource's context. Without context frames, `enterWith` changes the resource. */
 export function inCopyOf<T>(resource: AsyncResource, fn: () => T): T {
   return resource.runInAsyncScope(() => new AsyncResource(RESOURCE_TYPE).runInAsyncScope(fn))
 }
