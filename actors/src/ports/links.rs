@@ -269,10 +269,7 @@ fn token(key: &Key, run: RunId, place: &LinkPlace) -> String {
 
 fn with_proof(mac: Hmac<Sha256>, text: &str) -> String {
     let proof = mac.chain_update(text).finalize().into_bytes();
-    let proof = proof.iter().take(PROOF_CHARS / 2);
-    proof.fold(format!("{text}."), |token, byte| {
-        format!("{token}{byte:02x}")
-    })
+    format!("{text}.{}", hex::encode(&proof[..PROOF_CHARS / 2]))
 }
 
 pub(crate) fn is_proof(text: &str) -> bool {

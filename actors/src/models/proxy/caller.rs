@@ -54,9 +54,7 @@ pub(crate) struct CallerHeaders {
 }
 
 fn fingerprint(value: &str) -> String {
-    let hash = Sha256::digest(value);
-    let bytes = hash.iter().take(KEY_DIGITS / 2);
-    bytes.map(|byte| format!("{byte:02x}")).collect()
+    hex::encode(&Sha256::digest(value)[..KEY_DIGITS / 2])
 }
 
 impl CallerHeaders {

@@ -41,10 +41,9 @@ impl ProxySender {
                 "-" => None,
                 id => Some(decode(id).filter(|id| id.len() <= limits::CALL_ID_BYTES)?),
             };
-            let hash = Sha256::digest(key);
             Some(Self {
                 task: decode(task)?,
-                key_sha256: hash.iter().map(|byte| format!("{byte:02x}")).collect(),
+                key_sha256: hex::encode(Sha256::digest(key)),
                 parent,
                 headers: CallerHeaders::default(),
             })

@@ -92,7 +92,7 @@ pub(crate) fn sign(
         signatures: Vec::new(),
     };
     let bytes = mac(scheme, secret, &stated, body).finalize().into_bytes();
-    let hex = hex(&bytes);
+    let hex = hex::encode(bytes);
     let added = match scheme {
         Scheme::Standard => vec![
             (id_header, id),
@@ -235,20 +235,12 @@ fn signed(scheme: &Scheme, id: Option<&str>, body: &[u8]) -> Signed {
         // GitHub's id of a delivery is not signed.
         Scheme::Github | Scheme::Hmac(_) => (None, None),
     };
-    let key = key.unwrap_or_else(|| hex(&Sha256::digest(body)));
+    let key = key.unwrap_or_else(|| hex::encode(Sha256::digest(body)));
     Signed { key, challenge }
 }
 
-fn hex(bytes: &[u8]) -> String {
-    let digits = bytes.iter().flat_map(|byte| [byte >> 4, byte & 15]);
-    let digit = |digit: u8| char::from_digit(digit.into(), 16);
-    digits.filter_map(digit).collect()
-}
-
 fn from_hex(text: &str) -> Option<Vec<u8>> {
-    let digit = |byte: &u8| char::from(*byte).to_digit(16);
-    let byte = |pair: &[u8]| u8::try_from(digit(pair.first()?)? * 16 + digit(pair.get(1)?)?).ok();
-    text.as_bytes().chunks(2).map(byte).collect()
+    hex::decode(text).ok()
 }
 
 fn from_base64(text: &str) -> Option<Vec<u8>> {
@@ -291,7 +283,7 @@ mod tests {
 
     #[test]
     fn the_default_key_is_signed_data() {
-        let hash = hex(&Sha256::digest(BODY));
+        let hash = hex::encode(Sha256::digest(BODY));
         let keys = ["msg_1", "evt_1", "Ev1", &hash, &hash];
         for (scheme, wanted) in schemes().iter().zip(keys) {
             assert_eq!(key(scheme, &sent(scheme, NOW), BODY).unwrap(), wanted);

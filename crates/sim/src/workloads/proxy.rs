@@ -28,11 +28,7 @@ static ANSWERS: Global<BTreeMap<RunId, String>> = Global::new();
 
 async fn research(attempt: &mut Attempt) -> Option<()> {
     let (run, key) = (attempt.run_id(), format!("{:032x}", below(u64::MAX)));
-    let hash = String::from_iter(
-        Sha256::digest(&key)
-            .iter()
-            .map(|byte| format!("{byte:02x}")),
-    );
+    let hash = hex::encode(Sha256::digest(&key));
     attempt
         .send(json!({ "proxy": { "key_sha256": hash, "started_ms": 0, "now_ms": 0 } }))
         .await?;

@@ -78,11 +78,7 @@ fn sent_forms(key: &str) -> Vec<String> {
         forms.push(key.to_owned());
     } else {
         let hash = Blake2b::<U12>::new_with_prefix("key").chain_update(key);
-        let digits = hash
-            .finalize()
-            .into_iter()
-            .map(|byte| format!("{byte:02x}"));
-        forms.push(digits.collect());
+        forms.push(hex::encode(hash.finalize()));
     }
     if !is_visible_ascii || key.len() > PLAIN_IN_TYPESCRIPT {
         let hash = URL_SAFE_NO_PAD.encode(Sha256::digest(key));
