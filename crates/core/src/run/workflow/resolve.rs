@@ -17,13 +17,21 @@ use crate::run::state::workflows::Stage;
 use crate::run::{Hold, Phase, Rejected, Run, Signal, SignalKind, SignalTo, Turn};
 use crate::tool::ToolError;
 
-/// The question that a held function appears to ask.
-static DECISION: LazyLock<Wait> = LazyLock::new(|| Wait {
-    on: WaitFor::Answer(Template::nothing()),
-    schema: Some(json!({ "type": "string", "enum": ["keep", "repeat", "fail"] })),
-    default: None,
-    approvers: None,
-});
+/// The question of a held function that has a recorded result to keep.
+static KEEP_REPEAT_OR_FAIL: LazyLock<Wait> = LazyLock::new(|| choice(&["keep", "repeat", "fail"]));
+/// The question of a held function that has no such result.
+static REPEAT_OR_FAIL: LazyLock<Wait> = LazyLock::new(|| choice(&["repeat", "fail"]));
+/// The question of a held function that has raised an error.
+static ONLY_FAIL: LazyLock<Wait> = LazyLock::new(|| choice(&["fail"]));
+
+fn choice(answers: &[&str]) -> Wait {
+    Wait {
+        on: WaitFor::Answer(Template::nothing()),
+        schema: Some(json!({ "type": "string", "enum": answers })),
+        default: None,
+        approvers: None,
+    }
+}
 
 /// Parses an answer. Returns `Some(None)` for `fail`, and `None` for anything but the three known words.
 fn read(answer: &Value) -> Option<Option<Resolution>> {
@@ -36,10 +44,13 @@ fn read(answer: &Value) -> Option<Option<Resolution>> {
 }
 
 impl Run {
-    /// The question to show if this step is a function. It is the same for every hold, so it does not depend on
-    /// whether the function is held now.
+    /// The question to show if this step is a function. While that is held, it offers only the answers that fit.
     pub(in crate::run) fn wait_of_code(&self, step: StepIndex) -> Option<&Wait> {
-        self.is_code(step).then(|| &*DECISION)
+        self.is_code(step).then(|| match self.divergence(step) {
+            Some(divergence) if divergence.error.is_some() => &*ONLY_FAIL,
+            Some(divergence) if !divergence.may_keep => &*REPEAT_OR_FAIL,
+            Some(_) | None => &*KEEP_REPEAT_OR_FAIL,
+        })
     }
 
     /// Refuses an answer that a held function or call cannot follow.

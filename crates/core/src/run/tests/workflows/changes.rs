@@ -256,12 +256,18 @@ fn an_unknown_outcome_holds_every_new_call_of_its_target() {
         flow.say(json!({"calls": [once("c", "pay")]}))["reason"],
         "diverged"
     );
+    assert_eq!(offered_answers(&flow), json!(["repeat", "fail"]));
     assert!(matches!(
         flow.try_turn([answer("order:code", json!("keep"))])[0],
         Err(Rejected::UnfitAnswer(_))
     ));
     flow.turn([answer("order:code", json!("repeat"))]);
     flow.run_local(once("c", "pay"));
+}
+
+fn offered_answers(flow: &Flow) -> Value {
+    let wait = flow.bench.run.wait(flow.bench.index("order:code"));
+    wait.unwrap().schema.as_ref().unwrap()["enum"].clone()
 }
 
 #[test]
@@ -275,6 +281,7 @@ fn an_error_in_code_that_had_passed_is_held_until_it_is_tried_again() {
             flow.view()["execution_log"][1]["divergence"]["error"],
             "NameError"
         );
+        assert_eq!(offered_answers(&flow), json!(["fail"]));
         let refused =
             flow.try_turn(["keep", "repeat"].map(|data| answer("order:code", json!(data))));
         assert!(
@@ -296,6 +303,7 @@ fn a_return_is_held_only_for_a_call_that_may_not_be_repeated() {
     assert_eq!(flow.view()["unmatched_calls"], json!(["order.greet.1"]));
     let mut flow = replaying(&[once("a", "pay")]);
     assert_eq!(flow.say(end.clone())["reason"], "diverged");
+    assert_eq!(offered_answers(&flow), json!(["keep", "repeat", "fail"]));
     flow.turn([answer("order:code", json!("keep"))]);
     assert_eq!(flow.say(end)["reason"], "ended");
 }
