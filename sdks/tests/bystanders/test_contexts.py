@@ -21,6 +21,10 @@ def test_workers_neither_see_nor_keep_the_context_of_a_request(language: str, tm
     check_contexts(tmp_path, *PROGRAMS[language])
 
 
+def test_node_without_context_frames_keeps_no_context_either(tmp_path: Path):
+    check_contexts(tmp_path, ["node", "--expose-gc", "--no-async-context-frame"], "contexts.mjs")
+
+
 def test_python_starts_only_detached_threads():
     sources = {path.name: path.read_text() for path in (SDKS / "python/src").rglob("*.py")}
     makers = {name for name, source in sources.items() if re.search(r"threading\.(Thread|Timer)\(", source)}

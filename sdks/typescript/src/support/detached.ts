@@ -9,7 +9,7 @@ import { isBun, isDeno } from './runtimes.js'
 
 const RESOURCE_TYPE = 'Crane'
 /** The symbols by which a resource of Node holds its values: one for each storage, or one for all. */
-const NODE_SYMBOLS = ['kResourceStore', 'context_frame']
+const NODE_SYMBOLS = ['kResourceStore', 'kAsyncLocalStorageContext', 'context_frame']
 
 /** Calls a function with certain values in all storages. What it sets with `enterWith` reaches no other function. */
 export type AsyncContext = <T>(fn: () => T) => T
