@@ -86,5 +86,6 @@ def test_an_expired_row_warns() -> None:
 
 def test_a_row_as_an_input_warns_with_advice_that_works() -> None:
     row = Invoice(**FIELDS)
-    assert "a model without table=True, as from Public.model_validate(row)" in outcome(taking.start(row))[1]
+    advice = "a model without table=True as the type, and send YourModel.model_validate(row)"
+    assert advice in outcome(taking.start(row))[1]
     assert outcome(taking_public.start(Public.model_validate(row))) == (True, "")

@@ -85,7 +85,7 @@ describe('the default worker', () => {
     let late!: () => Promise<unknown>
     configure({ aroundStep: (run) => void (late = run) })
     await assert.rejects(paying.run(), /aroundStep has not run "pay"/)
-    await assert.rejects(late(), /cannot run "pay" after its own end/)
+    await assert.rejects(late(), /cannot run "pay" after aroundStep has returned/)
     assert.equal(effects, 1)
   })
 

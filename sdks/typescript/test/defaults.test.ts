@@ -138,7 +138,7 @@ it('shares such a constant while it stays the same, and warns if that cannot be 
     return String(await warningsOf(client, second))
   }
   assert.equal(await warnings(new Safe()), '')
-  assert.match(await warnings(new Counter()), /^misuse: a default has a Counter/)
+  assert.match(await warnings(new Counter()), /^misuse: the default of ctx\.state has a Counter/)
 })
 
 it('lets a timeout be recognized by the identity of its default', async () => {

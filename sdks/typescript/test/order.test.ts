@@ -170,7 +170,10 @@ describe('a timer of the language', options, () => {
     for await (const { type } of client.events(handle)) if (type.includes('suspended')) break
     const warnings = await warningsOf(client, handle)
     assert.equal(warnings.length, 2)
-    assert.match(warnings[0]!, /^local_timer: the timer at \S+order\.test\.js:\d+ may never fire: .* lack of slots/)
+    assert.match(
+      warnings[0]!,
+      /^local_timer: the timer at \S+order\.test\.js:\d+ may never fire: .* `workflowSlots` were all in use/,
+    )
     assert.match(warnings[1]!, /^local_timer: .* more than an hour away/)
   })
 })

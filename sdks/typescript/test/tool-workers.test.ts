@@ -50,7 +50,7 @@ it('drops the approval of a tool only on request', async () => {
     worker.tool('ship', { input, approve, run: () => 'shipped' })
     log.length = 0
     await (await worker.running()).stop()
-    assert.equal(/"ship" keeps the approve/.test(String(log)), approve === undefined)
+    assert.equal(/"ship" keeps the option `approve`/.test(String(log)), approve === undefined)
     const stored = (await (await fetch(`${node.url}/api/v1/tools/ship`)).json()) as { approve?: object }
     assert.equal(!!stored.approve, approve !== false)
   }

@@ -28,7 +28,7 @@ export async function wrapped(
   const refuse = () => {
     const problem = result
       ? 'twice in one attempt; call it once, and repeat it with the option `retry`'
-      : 'after its own end; return the promise of `run`'
+      : 'after aroundStep has returned; call `run` inside it, and return that promise'
     refusal ??= new CraneError(`aroundStep cannot run "${step.name}" ${problem}`)
     log(`warning: step ${step.step} of run ${step.runId}: ${refusal.message}`)
     return Promise.reject(refusal)

@@ -264,7 +264,12 @@ export class Bodies {
       if (!scope.isOver && !this.attempt.isClosed) this.#finish(scope, { output })
       else {
         if (scope.call?.request.body?.isIdempotent === false)
-          this.#log(scope, 'succeeded, but its result no longer counts; do not run it again', 'warning: ')
+          this.#log(
+            scope,
+            'succeeded, but its result no longer counts: its attempt had already ended; ' +
+              'the step had its effect, so do not run it again',
+            'warning: ',
+          )
         this.#keepLate(scope, { output })
       }
     } catch (error) {

@@ -40,7 +40,11 @@ export function copyOf(scope: Scope, value: unknown, schema?: z.ZodType): unknow
     uncopied.set(part, known)
     own.add(part)
     if (++known.attempts > 1 && known.content === undefined) {
-      warn(scope, 'misuse', `a default has ${typeName(part)}, which cannot be copied, so runs share it; ${ADVICE}`)
+      warn(
+        scope,
+        'misuse',
+        `the default of ctx.state has ${typeName(part)}, which cannot be copied, so runs share it; ${ADVICE}`,
+      )
     }
   }
   refuseSharedChanges(scope)
@@ -52,7 +56,7 @@ export function refuseSharedChanges(scope: Scope): void {
   for (const part of byAttempt.get(scope.attempt) ?? []) {
     const { content, attempts } = uncopied.get(part)!
     if (attempts === 1 || contentOf(part) === content) continue
-    const problem = `a default has ${typeName(part)}, which cannot be copied, and a run changed it`
+    const problem = `the default of ctx.state has ${typeName(part)}, which cannot be copied, and a run changed it`
     throw misused(new Permanent(`${problem}; ${ADVICE}`), scope)
   }
 }

@@ -18,7 +18,8 @@ export function watchLost(error: Error, className: string, names: string[], step
     const known = Object.getOwnPropertyDescriptor(error, name)
     // The error's class may have a getter of this name.
     if (!known && name in error) continue
-    const problem = `the field "${name}" of a ${className} ${known ? 'arrives changed' : 'is missing'} after a call`
+    const loss = known ? 'arrives changed' : 'is missing'
+    const problem = `the field "${name}" of a ${className} ${loss} after Crane saved that error`
     const advice =
       "put only small, plain JSON into it, and have the class extend Permanent or list it in the worker's `errors`"
     Object.defineProperty(error, name, {

@@ -200,7 +200,7 @@ export class Order {
       const reason =
         `a timer set by ${next.name} fired earlier in this run, ` +
         'but the code did not set it again when the run resumed; ' +
-        'restore that timer, or answer "repeat" with `crane runs answer` to continue without it'
+        'restore that timer, or continue without it with `crane runs answer ID WORKFLOW --data repeat`'
       this.missed ??= JSON.stringify({ id, reason })
     }
     return undefined

@@ -117,8 +117,8 @@ export function dropTimers(attempt: Attempt): void {
   for (const timer of timersOf(attempt)) {
     const why = isFar(timer)
       ? 'the timer was more than an hour away'
-      : 'the worker could not keep it in memory, for example for lack of slots'
-    const problem = `may never fire: the waiting workflow was unloaded, since ${why}`
+      : 'the worker could not keep it, for example because its `workflowSlots` were all in use'
+    const problem = `may never fire: Crane removed the waiting workflow from memory, since ${why}`
     warn(timer.setter.ref.scope, 'local_timer', `the timer at ${placeOf(timer.setter.frame)} ${problem}; ${ADVICE}`)
   }
 }

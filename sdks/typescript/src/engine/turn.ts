@@ -47,7 +47,7 @@ export class Turn {
   static of(attempt: Attempt, what: string): Turn {
     const { tool, workflow } = attempt.task
     if (workflow?.thread) return (attempt.turn ??= new Turn(attempt.root, workflow.thread))
-    const advice = 'declare it with the option `thread`'
+    const advice = "add thread: { key: '${input.NAME}' } to the workflow, so that runs with the same key form a thread"
     throw misused(new Permanent(`${what} needs a thread, which workflow "${tool}" does not have; ${advice}`))
   }
 

@@ -63,7 +63,7 @@ export function adviceFor(upgrade: unknown, isReachable = true): string {
 /** Warns of a request of Crane's own client, if a workflow's own code makes it. */
 function reportClient(): void {
   const scope = outsideOfSteps()
-  const advice = "use the methods of a run's handle, which are recorded, or move it into a step"
+  const advice = 'use the recorded methods of WORKFLOW.handle(id), such as signal, or move it into a step'
   const frames = scope && callers(reportClient, FRAMES)
   if (frames && !isHarmless(frames)) report(scope, "Crane's client", frames, advice)
 }

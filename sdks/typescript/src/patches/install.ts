@@ -50,13 +50,19 @@ export function warnOfSkipped(scope: Scope): void {
   if (!skipped.size) return
   logSkipped(scope.attempt.surroundings.log)
   for (const [{ warning }, message] of skipped) {
-    if (warning) warn(scope, warning, `${message}, so a replay may differ; keep timers and requests inside of steps`)
+    if (warning)
+      warn(
+        scope,
+        warning,
+        `${message}, so Crane cannot track its calls, and a replay may differ; use it only inside steps`,
+      )
   }
 }
 
 function logSkipped(log: (message: string) => void): void {
   for (const message of skipped.values()) {
-    const advice = 'the worker goes on without that patch, so act only if a run gets a warning about it'
+    const advice =
+      'the worker still runs, but cannot track calls of that function; act only if a run gets a warning about it'
     if (!logged.has(message)) outside(() => log(`warning: ${message}; ${advice}`))
     logged.add(message)
   }

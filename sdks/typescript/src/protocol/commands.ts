@@ -139,6 +139,9 @@ async function serve(setup: Setup, lease: Lease, own: SessionState): Promise<voi
 function warnOfKept(name: string, stored: Record<string, unknown>, declared: string, { log }: Nodes): void {
   for (const option of ['approve', 'reconcile']) {
     if (!stored[option] || option in JSON.parse(declared)) continue
-    log(`warning: tool "${name}" keeps the ${option} of an earlier declaration; to remove it, set ${option}: false`)
+    log(
+      `warning: tool "${name}" keeps the option \`${option}\` that earlier code set; ` +
+        `to remove it, set ${option}: false`,
+    )
   }
 }

@@ -74,7 +74,7 @@ export interface WorkResponse {
 /** Why a result no longer counts, and what to do about it, for a log. */
 export function explain(reason: string): string {
   const why = reason === 'stale' ? 'the attempt timed out, or was cancelled or replaced' : reason
-  return `${why}; run \`crane runs show\` to see what became of the step`
+  return `${why}; run \`crane runs show\` with the run's id to see what became of the step`
 }
 
 /** What the session's thread starts with. */

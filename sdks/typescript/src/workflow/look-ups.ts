@@ -69,7 +69,8 @@ export function reconcileOf(
 /** Has the workers of this process look up the calls of a step. Throws if another process could not do the same. */
 export function addLookUp(name: string, own: OfStep): void {
   if (isInTask()) {
-    const problem = `step "${name}" has a look-up, but is defined inside a run, where no other worker finds it`
+    const problem =
+      `step "${name}" has a \`reconcile\` function, but is defined inside a run, ` + 'where no other worker finds it'
     throw misused(new TypeError(`${problem}; define it at the top of a module, or use reconcile: 'ask'`))
   }
   const [earlier, definer] = [ofSteps.get(name), new Definer()]

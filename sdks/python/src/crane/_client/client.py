@@ -80,7 +80,9 @@ class Client(Administration):
     @property
     def _transport(self) -> Transport:
         """A module may make its client before the program starts the embedded node."""
-        report_io("crane.Client", "use the methods of a run's handle, which are recorded, or make it in a step")
+        report_io(
+            "crane.Client", "use the recorded methods of WORKFLOW.handle(id), such as signal, or make it in a step"
+        )
         if self._awaits_embedded and Embedded.node:
             self._awaits_embedded, self._nodes = False, [Endpoint(*Embedded.node)]
             self._connections.close()

@@ -20,4 +20,7 @@ def binary() -> str:
                 return os.path.abspath(file.locate())
     if found := shutil.which("crane-runtime") or shutil.which("crane"):
         return os.path.abspath(found)
-    raise Error("cannot find the program crane; install a wheel that has it, set CRANE_BIN or add it to the PATH")
+    raise Error(
+        "cannot find the program crane; set CRANE_BIN to its path, add it to the PATH, "
+        "or install it with `pip install .` at the root of Crane's repository"
+    )

@@ -55,7 +55,7 @@ def tend(attempt: "Attempt", now: float) -> None:
             reason = (
                 f"a timer set by {passed.name} fired earlier in this run, "
                 "but the code did not set it again when the run resumed; "
-                'restore that timer, or answer "repeat" with `crane runs answer` to continue without it'
+                "restore that timer, or continue without it with `crane runs answer ID WORKFLOW --data repeat`"
             )
             id = f"{order.scope.id}/{passed.name[:40]}/{passed.number}"
             attempt.outbox.missed = encode({"id": id.encode("ascii", "replace").decode(), "reason": reason})

@@ -351,8 +351,8 @@ def _failure(call: Call, scope: Scope, error: BaseException) -> _Outcome:
         failure = Failure.caused(failure.kind, "outcome_unknown", failure.message, failure.retry_after)
     if not (is_signal or verdicts.is_deliberate(error) or verdicts.is_recorded(error)):
         run_id = scope.attempt.task["run_id"]
-        message = "attempt %d of step %s in run %s failed: %s; run `crane runs show` to see whether it is retried"
-        log.warning(message, scope.number, scope.step, run_id, failure.message)
+        message = "attempt %d of step %s in run %s failed: %s; run `crane runs show %s` to see whether it is retried"
+        log.warning(message, scope.number, scope.step, run_id, failure.message, run_id)
     sent = _sent(scope, error, failure)
     if failure.kind == "transient" and unless.names(call.form.unless, error):
         sent["final"] = True

@@ -213,7 +213,8 @@ class OfStep(Lenient):
             return data
         if not (found and (data := json_form(value))):
             return self.write(value)
-        _warn(call, f"has a {found[1]} at {general(found[0])}, which comes back as JSON; return plain data there")
+        advice = "return a str, number, list or dict there"
+        _warn(call, f"has a {found[1]} at {general(found[0])}, which loses its type when saved as JSON; {advice}")
         return data
 
 

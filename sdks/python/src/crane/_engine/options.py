@@ -301,8 +301,8 @@ class Form:
         if missing := sorted(wanted.names.difference(input, added, wanted.defaults, [wanted.rest])):
             raise TypeError(
                 f'the {self._undo_option} "{tool.name}" needs "{missing[0]}", which the call of {self.what} does not '
-                f"have; an undo gets the arguments of the same names ({', '.join(arguments) or 'none'}), "
-                '"output" and "key"'
+                f"have; give that parameter a default, or rename it to one of the call's arguments "
+                f'({", ".join(arguments) or "none"}), "output" or "key"'
             )
         return {"tool": tool.name, "input": input, "with": added, **present(retry=getattr(tool, "retry", None))}
 

@@ -103,7 +103,7 @@ class Returns:
         else:
             if not layout.has_secrets or (masked := next(masks(layout, value), None)) is None:
                 return value
-            problems = [f"{dotted(('output', *masked))}: a secret is recorded only as its mask"]
+            problems = [f"{dotted(('output', *masked))}: a secret is recorded only as asterisks, so leave it out"]
         shown = data[:200].decode(errors="ignore")
         failure = (TypeError if layout.has_secrets else Unfit)(
             f"the output of {self.what} does not fit its declared type: {'; '.join(problems)}. "

@@ -81,7 +81,7 @@ class Timer:
                 f"timers such as the one at {self.place} fired too often to be recorded; {_ADVICE}",
             )
         elif not self._arrival and scope.open and not scope.is_closed:
-            problem = "fired on an event loop of its own during a call, so a resumed run may see them in another order"
+            problem = "fired on a separate event loop during a call, so a replay may swap the timer and the call's end"
             warn(scope, "local_timer", f"the timer at {self.place} {problem}; define the workflow with `async def`")
         if waits:
             attempt.host.idle.watch(attempt)
@@ -114,9 +114,9 @@ def drop(attempt: "Attempt") -> None:
             why = (
                 "the timer was more than an hour away"
                 if is_far
-                else "the worker could not keep it in memory, for example for lack of slots"
+                else "the worker could not keep it, for example because its `workflow_slots` were all in use"
             )
-            problem = f"may never fire: the waiting workflow was unloaded, since {why}"
+            problem = f"may never fire: Crane removed the waiting workflow from memory, since {why}"
             warn(timer.scope, "local_timer", f"the timer at {timer.place} {problem}; {_ADVICE}")
 
 

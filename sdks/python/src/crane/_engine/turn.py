@@ -210,7 +210,8 @@ def state_of(attempt: "Attempt", user: str) -> Turn:
             problem = f'{user} needs a thread, which workflow "{name}" did not have when this run began'
             raise misused(without_retry(RuntimeError(f"{problem}; send its input again as a new run")))
         problem = f'{user} needs a thread, which workflow "{name}" does not have'
-        raise misused(without_retry(RuntimeError(f'{problem}; declare it with thread={{"key": ...}}')))
+        advice = 'add thread={"key": "${input.NAME}"} to the workflow, so that runs with the same key form a thread'
+        raise misused(without_retry(RuntimeError(f"{problem}; {advice}")))
     return attempt.state
 
 

@@ -157,8 +157,8 @@ def _remove(wrappers: list[Wrapper]) -> None:
 
 def _skip(row: Patch | Registration, target: str, error: Exception) -> None:
     message = (
-        f"Crane's patch of {target} does not fit the installed version ({error}), and is skipped. {row.reason} "
-        "To get that back, upgrade the library or Crane"
+        f"Crane's patch of {target} does not fit the installed version ({error}), and is skipped. "
+        f"Upgrade the library or Crane to get the patch back. Its purpose: {row.reason}"
     )
     if message not in _skipped:
         _skipped[message] = row.records

@@ -32,7 +32,7 @@ _ZONE = (
     "send the time in UTC, and the name of the zone beside it"
 )
 NOT_FINITE = "is not a finite number, and JSON has None for infinity and NaN; send None or a string in its place"
-_FOLD = "loses fold=1, and so arrives as the first of two times that a clock shows alike; send the time in UTC"
+_FOLD = "loses fold=1, so in the hour that repeats when clocks go back, it arrives as the earlier time; send it in UTC"
 _UNEQUAL = "arrives with another value; check the excluded fields, serializers and validators of its class"
 
 
@@ -86,7 +86,7 @@ def _lost(value: object, back: Any, declared: Declared) -> str | None:
     if type(value) is int and value not in INTEGERS and isinstance(back, str) and declared.is_known:
         return f"is {numbers.ADVICE}"
     if isinstance(back, str) and back == MASK and is_secret(value):
-        return "is a secret, which arrives as its mask; let the receiver read it from its own settings"
+        return "is a secret, which arrives as asterisks; let the receiver read it from its own settings"
     return None
 
 

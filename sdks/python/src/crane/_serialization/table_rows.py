@@ -39,7 +39,7 @@ def problem(value: Any, back: Any) -> str | None:
     if back.__class__ is value.__class__ and columns(back) != columns(value):
         return (
             "is a row of a table, which SQLModel reads without converting its fields; "
-            "send and declare a model without table=True, as from Public.model_validate(row)"
+            "declare a model without table=True as the type, and send YourModel.model_validate(row)"
         )
     return None
 

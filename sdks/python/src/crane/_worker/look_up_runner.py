@@ -135,7 +135,7 @@ class LookUpRunner:
             problem = verdicts.describe(error)
             result = success(id, look_ups.unclear(f"the look-up has failed: {problem}"))
             if not context.cancelled:
-                message = "the look-up of %s in run %s failed: %s; if this repeats, fix its `reconcile` function"
+                message = "the `reconcile` function of step %s in run %s failed: %s; if this repeats, fix that function"
                 context.logger.warning(message, context.step, context.run_id, problem)
         del self._looks[id]
         self._session.finish(id, None if context.cancelled else result, lambda _: None)

@@ -430,12 +430,13 @@ class Runner:
         log.log(
             logging.WARNING if _is_once(tool) else logging.INFO,
             "the call of %s in step %s of run %s %s, but its result no longer counts: %s; "
-            "run `crane runs show` to see what became of the step",
+            "run `crane runs show %s` to see what became of the step",
             job.task["tool"],
             job.context.step,
             job.context.run_id,
             "succeeded" if job.has_succeeded else "failed",
             "the attempt timed out, or was cancelled or replaced" if reason == "stale" else reason,
+            job.context.run_id,
         )
 
     def _watch(self, job: _Job) -> None:

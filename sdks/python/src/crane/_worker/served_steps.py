@@ -142,8 +142,10 @@ class ServedSteps:
         stored = self._request("PUT", target, encode(declared_as_step(tool.declaration, workflow)))
         for option in PROTECTIONS:
             if (is_stored := stored.get(option) not in (None, False)) != bool(tool.settings.get(option)):
-                message = 'as an undo or a tool, step "%s" %s %s, because the server kept an earlier declaration; '
-                message += "to reset it, send DELETE /tools/%s and restart the workers"
+                message = (
+                    'as an undo or a tool, step "%s" %s the option `%s`, because the server kept its old options; '
+                )
+                message += "to reset them, send DELETE /tools/%s to the server and restart the workers"
                 log.warning(message, tool.name, "keeps" if is_stored else "still lacks", option, tool.name)
         self._known.add(tool.name)
         self._add(tool, stored["schema"])

@@ -477,10 +477,10 @@ def _compare_protections(tool: Tool[..., Any], stored: dict[str, Any]) -> None:
     for name in PROTECTIONS:
         is_stored = stored.get(name) not in (None, False)
         if is_stored and name not in tool.declaration:
-            message = 'tool "%s" keeps the %s of an earlier declaration; to remove it, declare the tool with %s=False'
+            message = 'tool "%s" keeps the option `%s` that earlier code set; to remove it, set %s=False'
             log.warning(message, tool.name, name, name)
         elif tool.settings.get(name) and not is_stored:
-            message = 'tool "%s" is served without its %s, because another worker declared it without that option; '
+            message = 'tool "%s" is served without the option `%s`, because another worker declared it that way; '
             message += "add the option in that worker's code"
             log.warning(message, tool.name, name)
 

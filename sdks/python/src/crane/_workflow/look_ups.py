@@ -106,8 +106,9 @@ class StepLookUp(LookUp):
         if current.get():
             raise misused(
                 TypeError(
-                    f"{self._what} has a look-up but is defined while a workflow runs, so another worker would not "
-                    'find it; define it in a module that is imported before the worker starts, or use reconcile="ask"'
+                    f"{self._what} has a `reconcile` function but is defined while a workflow runs, so another worker "
+                    "would not find it; define it in a module that is imported before the worker starts, "
+                    'or use reconcile="ask"'
                 )
             )
         for path in sorted(self._parameters.ignored):
