@@ -110,8 +110,8 @@ pub(super) fn how_to_end_hold(
         format!("\nto {what}: crane runs answer {id} {step}{sending} --data {word}")
     });
     format!(
-        "to run the code again, after you fixed it or resolved the earlier call: crane runs try-now {id} \
-         {step}{option}{}",
+        "to run the code again, after a fix or once the earlier call is undone or known to have had no effect: \
+         crane runs try-now {id} {step}{option}{}",
         String::from_iter(answers)
     )
 }

@@ -95,7 +95,7 @@ async fn admit_and_send(
     let name = &call.model;
     let entry = services.tools.model(name).ok_or_else(|| {
         ToolError::permanent(format!(
-            "unknown model \"{name}\"; add [models.{name}] to the configuration of every node"
+            "unknown model \"{name}\"; add [models.{name}] with wire, url and model to crane.toml on every node"
         ))
     })?;
     let settings = scripted::settings(services, &entry, Some(name), how.origin);

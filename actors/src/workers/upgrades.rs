@@ -86,8 +86,8 @@ fn do_without_retry_conditions(entry: &mut WorkflowEntry) {
 /// An earlier node has joined since the task was told that it may publish.
 fn do_without_publications(entry: &mut WorkflowEntry) {
     if !std::mem::take(&mut entry.publications).is_empty() {
-        let message = "a publication was dropped, since a node of an earlier release is in the cluster; finish the \
-            upgrade of all nodes";
+        let message = "a value of ctx.publish was dropped, since a node of an earlier release is in the cluster; \
+            finish the upgrade of all nodes";
         let warning = Warning::new(WarningKind::LostPublication, message);
         entry.warnings.push(warning);
     }

@@ -32,11 +32,11 @@ pub(super) fn print_undos_left(run: &Run, children: &ChildrenInDoubt, option: &s
         });
         output::note(&match is_waiting {
             true => {
-                "warning: the undos are kept back, since the outcome of some calls is unknown; say whether each had \
-                 its effect, with `crane runs answer`".to_owned()
+                "warning: the undos are kept back (not run yet), since the outcome of some calls is unknown; say \
+                 whether each had its effect, with `crane runs answer`".to_owned()
             }
             false => format!(
-                "warning: the undos are kept back; to run them: crane runs undo {id}{option}"
+                "warning: the undos are kept back (not run yet); to run them: crane runs undo {id}{option}"
             ),
         });
     } else if let Some(advice) = undos_left_in_doubt(run, option) {

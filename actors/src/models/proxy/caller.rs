@@ -140,8 +140,8 @@ impl ReplacedKeys {
             let (_, risk) = ATTRIBUTIONS.iter().find(|(known, _)| known == header)?;
             Some(format!(
                 "the model proxy dropped the header {header} of a client, so the provider may {risk}; to pass it on, \
-                 give [models.{name}] in crane.toml a full entry that lists it in forward_headers, or else remove it \
-                 from the client"
+                 add it to forward_headers of [models.{name}] in crane.toml (which also needs wire, url and model), \
+                 or else remove it from the client"
             ))
         });
         let replaced = self.is_other_key(name, model, caller).then(|| {

@@ -74,7 +74,7 @@ pub fn choices(divergence: &Divergence) -> Vec<(&'static str, &'static str)> {
     let repeat = match has_call {
         true if keep => "make the new call as well, so that the effect happens again",
         true => "make the new call as well, which may repeat an effect",
-        false if divergence.recorded.is_empty() => "let the code go on all the same",
+        false if divergence.recorded.is_empty() => "run the current code anyway",
         false => "let the code end without the recorded calls",
     };
     let keep = keep.then_some(("keep", "use the recorded result"));

@@ -183,7 +183,8 @@ impl EndedCall<'_> {
             }
             StopReason::Length if text.trim().is_empty() && completion.reply.calls.is_empty() => {
                 Err(ToolError::permanent(format!(
-                    "model {} used all its output tokens before it began to answer; raise max_output",
+                    "model {} used all its output tokens before it began to answer; raise max_output in the call, or \
+                     for that model in crane.toml",
                     request.model
                 )))
             }

@@ -226,7 +226,8 @@ impl Run {
         }
         let most = limits.steps;
         let problem = format!(
-            "the run would have {total} steps, and the limit is {most}: raise limits.steps, or split the work with child_runs"
+            "the run would have {total} steps, and the limit is {most}: raise limits.steps, or split the work \
+             into child runs (child_runs in a plan)"
         );
         Err(ToolError::new(ErrorKind::Limit, problem))
     }

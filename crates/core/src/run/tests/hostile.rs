@@ -30,7 +30,7 @@ fn a_list_of_a_million_items_is_refused_at_once() {
     assert_eq!(
         bench.error(),
         "each: the run would have 1000001 steps, and the limit is 10000: raise limits.steps, or split \
-         the work with child_runs"
+         the work into child runs (child_runs in a plan)"
     );
 }
 
@@ -168,7 +168,8 @@ fn answers_of_a_hundred_megabytes_are_refused() {
     let size = 100 << 20;
     let large = format!("\"{}\"", "x".repeat(size));
     let problem = format!(
-        "has {} bytes, more than the limit of 67108864 bytes (limits.payload_bytes)",
+        "has {} bytes, more than the limit of 67108864 bytes (limits.payload_bytes); make it smaller, or raise \
+         that limit",
         size + 2
     );
     let mut bench = Bench::started(&json!({"steps": [{"id": "w", "wait": {"ask": "well?"}}]}));

@@ -20,7 +20,8 @@ fn an_output_over_the_payload_limit_fails_the_step() {
     assert_eq!(names(&bench.turn([report])), ["step_failed", "run_failed"]);
     assert_eq!(
         bench.error(),
-        "a: output has 101 bytes, more than the limit of 100 bytes (limits.payload_bytes)"
+        "a: output has 101 bytes, more than the limit of 100 bytes (limits.payload_bytes); make it smaller, or raise \
+         that limit"
     );
     assert_eq!(bench.run.failure.unwrap().as_str(), "step_failed");
 }

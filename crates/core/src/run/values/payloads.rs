@@ -368,7 +368,8 @@ pub(in crate::run) fn over_payload(what: &str, value: &Json, limits: &Limits) ->
     let (size, limit) = (value.size(), limits.payload_bytes);
     (size > limit).then(|| {
         let problem = format!(
-            "{what} has {size} bytes, more than the limit of {limit} bytes (limits.payload_bytes)"
+            "{what} has {size} bytes, more than the limit of {limit} bytes (limits.payload_bytes); make it smaller, \
+             or raise that limit"
         );
         ToolError::new(ErrorKind::Limit, problem)
     })

@@ -541,7 +541,7 @@ fn first_conflict(
         ),
         (None, None, Some(step)) if is_strict => (
             *step,
-            "was skipped this time, which a strict workflow does not allow",
+            "was skipped this time, which the workflow's option `strict` does not allow",
         ),
         (None, None, Some(step)) => (
             *step,

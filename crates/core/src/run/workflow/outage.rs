@@ -202,7 +202,7 @@ impl Run {
                 "raise that error, or give the workflow the option outage=\"15m\", which makes it wait that long for \
                  a provider that is down"
             }
-            false => "raise that error, unless the result is meant to do without the answer",
+            false => "raise that error, unless it does not need the model's answer",
         };
         let message = format!(
             "the code returned after its latest model request, {}, had failed, so its result may be incomplete. Check \

@@ -61,21 +61,22 @@ impl Run {
     /// counts them.
     fn check_publication(&self, name: &str, value: &Json) -> Result<(), String> {
         check_published_name(name)
-            .map_err(|rule| format!("a publication was dropped, since its name {rule}"))?;
+            .map_err(|rule| format!("a value of ctx.publish was dropped, since its name {rule}"))?;
         if !self.has_published(name) && self.latest_publications().count() >= PUBLISHED_NAMES {
             return Err(format!(
-                "a publication was dropped, since the run already used {PUBLISHED_NAMES} other names; use fewer \
-                 names, and put what varies into the value"
+                "a value of ctx.publish was dropped, since it had a new name and the run already used \
+                 {PUBLISHED_NAMES} names; use fewer names, and put what varies into the value"
             ));
         }
         if self.facts.publications.bytes >= WRITTEN_PUBLICATION_BYTES {
             return Err(format!(
-                "the run published {} MiB, which is the limit, so all further values were discarded; publish less \
-                 often",
+                "the run published {} MiB, which is the limit, so all further values were discarded; call \
+                 ctx.publish less often",
                 WRITTEN_PUBLICATION_BYTES >> 20
             ));
         }
-        let dropped = |problem: String| format!("a value of {name:?} was dropped: {problem}");
+        let dropped =
+            |problem: String| format!("a value of ctx.publish({name:?}) was dropped: {problem}");
         if value.size() > PUBLISHED_VALUE_BYTES {
             return Err(dropped(format!(
                 "it has more than {} KiB; publish a part of it",
@@ -158,8 +159,8 @@ impl Deciding<'_, '_> {
         let has_filled = !overwrites && self.run.facts.publications.is_full();
         Ok(has_filled.then(|| {
             format!(
-                "the run published {} MiB, so from now on it keeps only the latest value of each name; publish less \
-                 often, or only what is new",
+                "the run published {} MiB, so from now on it keeps only the latest value of each name; call \
+                 ctx.publish less often, or publish only what is new",
                 KEPT_PUBLICATION_BYTES >> 20
             )
         }))

@@ -75,7 +75,10 @@ impl Run {
                 _ if signal.kind == SignalKind::Data => {
                     Err(Rejected::MayNotApprove(self.name_of(step)))
                 }
-                None => refuse("the answer must be \"keep\", \"repeat\" or \"fail\""),
+                None => refuse(
+                    "the answer must be \"keep\" (use the recorded result), \"repeat\" (go on, which may repeat an \
+                     effect) or \"fail\" (fail the workflow)",
+                ),
                 // Both `keep` and `repeat` would only let the error fail the workflow.
                 Some(Some(_)) if divergence.error.is_some() => refuse(
                     "the workflow raised an error, so there is no call to keep or repeat; fix the code and use \

@@ -192,8 +192,9 @@ fn same(one: &str, other: &str) -> bool {
 
 fn foreign_host(host: &str) -> ApiError {
     let host = shorten(host);
-    let detail =
-        format!("unknown host \"{host}\"; if it is a name of this node, add it to api.hosts");
+    let detail = format!(
+        "unknown host \"{host}\"; if it is a name of this node, add it to api.hosts in crane.toml"
+    );
     ApiError::new(ErrorType::Forbidden, detail)
         .with(json!({ "setting": "api.hosts", "host": host }))
 }

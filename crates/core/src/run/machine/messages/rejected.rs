@@ -31,8 +31,8 @@ pub enum Rejected {
     /// These steps may have had their effect and must not be repeated automatically; a retry has to
     /// name each of them.
     #[error(
-        "steps whose outcome is unknown must be named: {steps}. They are at_most_once, so check whether each had its \
-         effect; add each to \"assume\" with its output, or to \"repeat\"",
+        "the retry must name the steps whose outcome is unknown: {steps}. They are at_most_once, so check whether \
+         each had its effect; add each to \"assume\" with its output, or to \"repeat\"",
         steps = listed(.0)
     )]
     OutcomeUnknown(Vec<Address>),

@@ -14,8 +14,8 @@ use crate::run::Run;
 use crate::warning::WarningKind;
 
 const MESSAGE: &str = "the chat page got no answer, because the model calls did not stream or had a schema, and the \
-    result was not a string. Return the answer as a string, or stream it. Or create the chat's pass with \
-    unstreamed=True (unstreamed: true in TypeScript), which also shows answers that a guardrail blocked";
+    result was not a string. Return the answer as a string, or stream it. Or call chat_pass with \
+    unstreamed=True (chatPass with unstreamed: true in TypeScript), which also shows answers that a guardrail blocked";
 
 impl Run {
     /// The warning to record before the event `end`, if one is due. It is judged by the chat pass that started the

@@ -60,18 +60,21 @@ impl Run {
                     || new.map.is_some() && source_map(&old.id).is_some()
             };
             let waiver = waiver(&new.site);
-            (left_behind.iter().any(is_alike) && !record.holds.waived.contains(&waiver)).then(|| {
+            let alike = left_behind.iter().copied().find(is_alike)?;
+            (!record.holds.waived.contains(&waiver)).then(|| {
                 let likeness = Likeness::of(&new.id);
                 let is_equal = |old: &&RecordedCall| likeness.is_some() && Likeness::of(&old.id) == likeness;
-                let how = match left_behind.iter().any(is_equal) {
+                let equal = left_behind.iter().copied().find(is_equal);
+                let earlier = &equal.unwrap_or(alike).step;
+                let how = match equal.is_some() {
                     true => "made an equal call, whose result the fork did not keep",
                     false if new.map.is_some() => "made a map with other items or another name",
                     false => "called it with another input",
                 };
                 let reason = format!(
                     "this fork tried a new call of {target}, but the run that was forked {how}. A step that must not \
-                     run twice (at most once) already completed there. Answer \"repeat\" if that step may run again, \
-                     or \"fail\" to fail the workflow"
+                     run twice already completed inside its call {earlier}; `crane runs show` on that run lists the \
+                     steps. Answer \"repeat\" if that step may run again, or \"fail\" to fail the workflow"
                 );
                 new.held_without(Unmet::Missed(waiver), reason.into(), Vec::new())
             })
@@ -103,8 +106,9 @@ pub(super) fn hold_for_source(
         .filter(|it| !record.holds.waived.contains(it))?;
     let reason = format!(
         "this fork tried a new call of {}, but the run that was forked made an equal call, whose result the fork did \
-         not keep. A step that must not run twice had begun inside that call, so check whether it had its effect. \
-         Answer \"repeat\" if it may run again, or \"fail\" to fail the workflow",
+         not keep. A step that must not run twice had begun inside that call. Find it with `crane runs show` on that \
+         run, and check whether it had its effect. Answer \"repeat\" if it may run again, or \"fail\" to fail the \
+         workflow",
         new.site.target
     );
     Some(new.held_without(Unmet::Missed(waiver), reason.into(), Vec::new()))
