@@ -36,6 +36,8 @@ def test_the_result_leads_and_both_panels_open_at_the_end(browser: Browser, rese
     assert tops == sorted(tops) and tops[0] < 200 and tops[-1] == tops[-2]
     see_in_view(browser, ".scrolling", ".message:last-of-type", "cheapest")
     see_in_view(browser, "#timeline .rows", f"[data-key='research.model.{TURNS}']", "$0.0")
+    [heading] = browser.each(".axis .cost", "getBoundingClientRect().right")
+    assert min(browser.each(".ticks span", "getBoundingClientRect().left")) - heading >= 20
     browser.audit("console-long-run")
 
 
@@ -50,6 +52,8 @@ def test_a_step_and_its_turn_are_one_selection(browser: Browser, research: Page)
     browser.see("#side .traceback", "asked the catalog for battery 9")
     browser.click("#conversation a", "model.30")
     see_in_view(browser, "#timeline .rows", "[aria-current]", "model.30")
+    browser.see("#conversation .message", "2,180 tokens · $0.00702")
+    assert browser.each("[data-key='research.model.29'] .cost") == ["$0.00702"]
 
     browser.click(".axis a", "Cost")
     browser.see("#timeline .rows .step:first-child", "model.12")

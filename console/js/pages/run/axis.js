@@ -35,9 +35,11 @@ export function timeAxis(rows, resized, signal) {
     rows.style.setProperty("--ticks", lines(ticks));
     rows.style.setProperty("--gaps", bands(scale));
     const offset = scale.from - start;
-    const origin = { at: 0, text: offset > 0 ? duration(offset) : "0" };
+    /** @param {Label} label It is centered on its place, so near the beginning it would reach into the column before. */
+    const inside = ({ at, text }) => ({ at: Math.max(at, (CHARACTER_PX * text.length) / 2 / width), text });
+    const origin = inside({ at: 0, text: offset > 0 ? duration(offset) : "0" });
     const lengths = scale.gaps.map((gap) => ({ at: gap.left + gap.width / 2, text: `⋯ ${duration(gap.ms)}` }));
-    const gaps = apart(lengths, LABEL_PX / width);
+    const gaps = apart(lengths.map(inside), LABEL_PX / width);
     /** @param {Label} label */
     const isBesideGaps = ({ at, text }) =>
       gaps.every((gap) => Math.abs(gap.at - at) * width >= (CHARACTER_PX * (gap.text.length + text.length)) / 2);
@@ -48,8 +50,7 @@ export function timeAxis(rows, resized, signal) {
     );
     const labels = [...[origin, ...later].filter(isBesideGaps), ...gaps];
     /** @param {Label} label */
-    const label = ({ at, text }) =>
-      h(!at && offset > 0 ? "span.origin" : "span", { style: { left: percent(at) } }, text);
+    const label = ({ at, text }) => h("span", { style: { left: percent(at) } }, text);
     patch(element, Number.isFinite(scale.to - scale.from) && labels.map(label));
   }
   const sizes = new ResizeObserver(resized);

@@ -112,9 +112,6 @@ function scaleFor(run, steps) {
   return timeScale([Math.min(...times), Math.max(...times)], work);
 }
 
-/** The costs of a column have the same digits, unless one would then look like nothing. */
-const costOf = ({ cost_usd: usd }) => (usd >= 0.0001 && usd < 10 ? `$${usd.toFixed(4)}` : dollars(usd));
-
 /** What a step calls, unless its address says so. */
 function kindOf(step) {
   if (step.map) return `map of ${count(step.map.total, "item")}`;
@@ -172,7 +169,7 @@ function row(run, step, { isChosen, waited, scale }) {
       result && h("span.detail.returned", {}, `→ ${result}`),
     ),
     usage && h("span.figure.soft.tokens", {}, number(tokensOf(step))),
-    usage && h("span.figure.soft.cost", {}, step.cost_usd != null && costOf(step)),
+    usage && h("span.figure.soft.cost", {}, step.cost_usd != null && dollars(step.cost_usd)),
     h("span.lane", {}, start && h("i", { style })),
     h("span.figure.soft.time", {}, start ? duration(elapsed(step)) : status),
   );
