@@ -4,12 +4,14 @@ import { isBound, may, mayStart, onlyApproves, session } from "./access.js";
 import { address, here } from "./address.js";
 import { get } from "./api.js";
 import { h, patch } from "./dom.js";
-import { cut, shownName } from "./format.js";
+import { cut, shownName, sum } from "./format.js";
 import { onKey, showKeys } from "./keys.js";
 import { paced, poll } from "./pace.js";
 import { obstacle, openPages, pageAt } from "./pages.js";
+import { ENDED, SEARCH_EVERY_MS, findEnded } from "./pages/home/ended.js";
 import { askForAccount, signInPage, useToken } from "./pages/sign-in.js";
 import { listWaits } from "./parts/question.js";
+import { quoted } from "./parts/quoted.js";
 import { shownMark, storeNotice } from "./parts/rewind.js";
 import { button, chip, notify } from "./parts/widgets.js";
 import { EXPIRED, finishSignIn, leaveFor } from "./provider.js";
@@ -19,7 +21,9 @@ const MOST_COUNTED = 20;
 
 const main = document.querySelector("main");
 const signedIn = new AbortController();
-let [shown, leave, questions] = [null, new AbortController(), 0];
+let [shown, leave] = [null, new AbortController()];
+/** How much needs a person: the open `waits`, and the runs that each filter of `ENDED` finds. */
+const needs = {};
 /** The button that signs in again, while a page stays on the screen although its token has expired. */
 let renewal = null;
 /** The mark of a rewind that nobody has cleared. */
@@ -31,7 +35,8 @@ function drawTop() {
     localStorage.setItem("theme", THEMES[(THEMES.indexOf(theme) + 1) % THEMES.length]);
     drawTop();
   };
-  const counter = questions > 0 && h("span.counter", {}, questions < MOST_COUNTED ? questions : `${questions}+`);
+  const needed = sum(Object.values(needs), (many) => many);
+  const counter = needed > 0 && h("span.counter", {}, needed < MOST_COUNTED ? needed : `${MOST_COUNTED}+`);
   const link = (page) =>
     h(
       "a",
@@ -59,7 +64,7 @@ function drawTop() {
       !onlyApproves() && h("a.button.quiet.wide-only", { href: "docs" }, "API"),
       hasToken && button(signOut, () => useToken(""), ".quiet"),
     ),
-    h(".trouble", { role: "status" }, trouble),
+    h(".trouble", { role: "status" }, quoted(trouble)),
     session.me && rewind && address().parts[0] !== "rewind" && storeNotice(rewind),
   );
 }
@@ -87,7 +92,7 @@ function route() {
   if (!session.me || shown === parts.join("/")) return;
   shown = parts.join("/");
   const [page, root, signal] = [pageAt(parts), h(".stack"), clear()];
-  const fail = (message) => root.replaceChildren(h("h1", {}, "This page cannot be shown"), h("p", {}, message));
+  const fail = (message) => root.replaceChildren(h("h1", {}, "This page cannot be shown"), h("p", {}, quoted(message)));
   document.title = `${page?.title ?? "Not found"} · Crane`;
   main.append(...siblings(page), root);
   if (!page) return fail("The address is unknown. Choose a page above.");
@@ -137,6 +142,20 @@ function onUnauthorized() {
   drawTop();
 }
 
+/** Keeps the number beside Home equal to the sum of that page's figures. */
+function countNeeds(signal) {
+  const learn = (counts) => {
+    Object.assign(needs, counts);
+    drawTop();
+  };
+  const countWaits = async () => learn({ waits: (await listWaits({ limit: MOST_COUNTED })).items.length });
+  // Home shows why a search fails, as on a node of an earlier release. The other pages need not.
+  const countEnded = () => Promise.allSettled(Object.keys(ENDED).map((name) => findEnded(name, "", signal)));
+  session.addEventListener("counted", ({ detail }) => learn(detail));
+  session.addEventListener("answered", poll(signal, 5000, countWaits));
+  session.addEventListener("answered", poll(signal, SEARCH_EVERY_MS, countEnded));
+}
+
 /** `provider` is the name of the one that has just signed the person in. */
 async function start(provider) {
   try {
@@ -150,11 +169,7 @@ async function start(provider) {
   sessionStorage.removeItem("prompt");
   route();
   if (!may("read")) return;
-  const recount = poll(signedIn.signal, 5000, async () => {
-    questions = (await listWaits({ limit: MOST_COUNTED })).items.length;
-    drawTop();
-  });
-  session.addEventListener("answered", recount);
+  countNeeds(signedIn.signal);
   if (isBound()) return;
   const recheck = poll(signedIn.signal, 15_000, async () => {
     rewind = await shownMark(signedIn.signal);

@@ -22,6 +22,9 @@ const LOOKS = [
   "skipped",
 ];
 
+/** The waits that only a person ends. A run shows them even while its items work. */
+const WAITS_FOR_PEOPLE = ["approval", "ask", "diverged", "outcome", "paused"];
+
 const STATUS_AFTER = {
   step_started: "running",
   step_taken: "running",
@@ -68,13 +71,24 @@ export function shortAddress(address, workflow) {
  */
 export const isHeld = (run) => [run.waiting_for, run.asking].some((wait) => wait?.kind === "diverged");
 
+/**
+ * Whether a run has items at work. To the node it is waiting, since its items are runs of their own.
+ * @param {{status: string, items?: {running: number, asking: number}, waiting_for?: {kind: string}, calls_in_doubt?: string[]}} run
+ */
+export const hasBusyMap = ({ status, items, waiting_for: wait, calls_in_doubt: doubts }) =>
+  status === "waiting" &&
+  Boolean(items && items.running > items.asking) &&
+  !doubts &&
+  !WAITS_FOR_PEOPLE.includes(wait?.kind ?? "");
+
 /** The status that a run is drawn with, and the word for it. */
 export function standing(run) {
   if (hasEnded(run)) return [run.status, run.status];
   if (isHeld(run)) return ["waiting", "held"];
   // A function stays on its worker for a few seconds after it has asked, so the node still says "running".
   if (run.asking) return ["waiting", "waiting"];
-  return [run.status, isRetrying(run) ? "retrying" : run.status];
+  const status = hasBusyMap(run) ? "running" : run.status;
+  return [status, isRetrying(run) ? "retrying" : status];
 }
 
 /** How far a run is, from its `calls`, or else from the numbers of its steps by status. */

@@ -8,6 +8,7 @@ import { cut, duration, number, waiting } from "../format.js";
 import { elapsed, hasEnded } from "../model.js";
 import { poll } from "../pace.js";
 import { dialog } from "../parts/forms.js";
+import { quoted, quotedWait } from "../parts/quoted.js";
 import { badge, button, meter, moment, soft, tile } from "../parts/widgets.js";
 import { casesPanel } from "./evaluation/cases.js";
 import { rehearsalFindings, verdictsPanel } from "./evaluation/rehearsal.js";
@@ -81,8 +82,8 @@ function head(title, run, state) {
 
 /** @type {(evaluation: Evaluation, run: Run) => unknown} */
 const progress = ({ done, total }, { status, error, waiting_for: wait }) => [
-  error && h("p.callout", { "data-status": "failed" }, cut(error, 600)),
-  wait && h("p.callout", { "data-status": "waiting" }, waiting(wait)),
+  error && h("p.callout", { "data-status": "failed" }, quoted(cut(error, 600))),
+  wait && h("p.callout", { "data-status": "waiting" }, quotedWait(wait, waiting(wait))),
   h(
     ".tiles.progress",
     {},

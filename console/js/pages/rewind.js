@@ -7,6 +7,7 @@ import { h } from "../dom.js";
 import { cut, runWaiting } from "../format.js";
 import { standing } from "../model.js";
 import { panel } from "../parts/panel.js";
+import { quotedWait } from "../parts/quoted.js";
 import { clearButton, shownMark, wording } from "../parts/rewind.js";
 import { badge, card, empty, facts, labels, moment, note, table } from "../parts/widgets.js";
 
@@ -50,7 +51,10 @@ async function listed(mark, signal) {
     const name = h("a.name", { href: runLink(run.run_id), "data-item": true }, cut(run.goal || run.run_id, 120));
     return [
       run.run_id,
-      [h(".row", {}, name, labels(run.labels)), note(cut(runWaiting(run) || "", 200))],
+      [
+        h(".row", {}, name, labels(run.labels)),
+        note(quotedWait(run.waiting_for ?? run.asking, cut(runWaiting(run) || "", 200))),
+      ],
       badge(...standing(run)),
       moment(run.created_at),
       clearButton(run.rewound ?? mark, run.run_id),

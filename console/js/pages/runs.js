@@ -6,11 +6,12 @@ import { follow, listRuns, query } from "../api.js";
 import { errorOf } from "../compat.js";
 import { h, patch } from "../dom.js";
 import { ESTIMATED, count, cut, dollars, duration, number, runWaiting } from "../format.js";
-import { elapsed, isEvaluation, isHeld, progress, standing } from "../model.js";
+import { elapsed, hasBusyMap, isEvaluation, isHeld, progress, standing } from "../model.js";
 import { paced, poll, sleep } from "../pace.js";
 import { evaluateButton } from "../parts/evaluate.js";
 import { PERIODS } from "../parts/figures.js";
 import { callsBar, failures, progressBar } from "../parts/progress.js";
+import { quoted, quotedWait } from "../parts/quoted.js";
 import { scoreTags } from "../parts/scores.js";
 import { badge, button, empty, labels, moment, searchField, selector, soft, threadLabel } from "../parts/widgets.js";
 import { verdictOf } from "./evaluation/status.js";
@@ -61,11 +62,13 @@ function warningMark(warnings) {
 /** What a run was asked, and what came of it. Without either, its id tells it from others. */
 function gist(run) {
   const { run_id: id, preview: { input, result } = {}, error } = run;
-  const why = errorOf(run) ?? runWaiting(run);
+  const waitsForItems = hasBusyMap(run) && run.waiting_for?.kind === "child";
+  const why = waitsForItems ? "" : cut(errorOf(run) ?? runWaiting(run) ?? "", 300);
+  const drawn = error ? quoted(why) : quotedWait(run.waiting_for ?? run.asking, why);
   const part = (name, text) => text && h("p.note.preview", { title: text }, h("span.lead", {}, name), " ", text);
   return [
     part("in", input),
-    why ? h(error ? "p.note.error" : "p.note", { title: cut(why, 300) }, cut(why, 300)) : part("out", result),
+    why ? h(error ? "p.note.error" : "p.note", { title: why }, drawn) : part("out", result),
     !input && !why && !result && h("p.note", {}, id),
   ];
 }
@@ -214,7 +217,7 @@ class RunList {
   }
 
   nothing(older) {
-    if (this.page.problem) return empty(this.page.problem);
+    if (this.page.problem) return empty(quoted(this.page.problem));
     if (older) return empty("No runs found so far. Older runs have not been searched yet.");
     if (query(this.filter) || this.before)
       return empty("No runs found. ", h("a", { href: "#/runs" }, "Clear the filters"));

@@ -7,6 +7,7 @@ import { h, patch } from "../dom.js";
 import { count, line, number } from "../format.js";
 import { poll } from "../pace.js";
 import { dynamicSchedules } from "../parts/dynamic-schedules.js";
+import { quoted } from "../parts/quoted.js";
 import { badge, button, empty, moment, note, table } from "../parts/widgets.js";
 
 const HEADS = ["Schedule", "Next tick", "Last run", "Skipped", "Actions"];
@@ -50,7 +51,7 @@ function row(schedule, refresh) {
     last
       ? [h("a", { href: runLink(schedule.last_run_id) }, moment(last)), note(count(schedule.started_total, "run"))]
       : "none yet",
-    [number(schedule.skipped_total), skip && note(moment(skip.at), `: ${skip.detail}`)],
+    [number(schedule.skipped_total), skip && note(moment(skip.at), quoted(`: ${skip.detail}`))],
     h(
       ".row",
       {},

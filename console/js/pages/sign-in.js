@@ -2,6 +2,7 @@
 
 import { h } from "../dom.js";
 import { field, form, submit } from "../parts/forms.js";
+import { quoted } from "../parts/quoted.js";
 import { note } from "../parts/widgets.js";
 import { leaveFor, providers } from "../provider.js";
 
@@ -38,7 +39,7 @@ export async function signInPage(root, problem) {
       ".card.stack.sign-in",
       {},
       h("h1", {}, "Sign in"),
-      problem && h("p.callout", { role: "alert", "data-status": "failed" }, problem),
+      problem && h("p.callout", { role: "alert", "data-status": "failed" }, quoted(problem)),
       names.map(offer),
       h(hasProviders ? "p.soft.or" : "p.soft", {}, hasProviders ? "or" : advice),
       form(

@@ -7,6 +7,7 @@ import { h, s } from "../dom.js";
 import { count, cut, duration, line, number, sum, words } from "../format.js";
 import { dialog, field } from "../parts/forms.js";
 import { panel } from "../parts/panel.js";
+import { quoted } from "../parts/quoted.js";
 import {
   badge,
   button,
@@ -73,7 +74,7 @@ function drawReplication({ leader, term, applied, members, warning }) {
   const advice = !leader && [" If this lasts, ", h("code", {}, "crane cluster status"), " prints what to do."];
   return card(
     "Replication",
-    warning && h("p.callout", { "data-status": leader ? "waiting" : "failed" }, warning, advice),
+    warning && h("p.callout", { "data-status": leader ? "waiting" : "failed" }, quoted(warning), advice),
     note(line(leader ? `Leader ${leader}` : "No leader", `term ${term}`, `entry ${number(applied)}`)),
     table(["Node", "Role", "Lag in entries"], members.map(row)),
   );
@@ -93,7 +94,7 @@ function memberRow(member, index, cluster) {
   return [
     node,
     [h("b", {}, node), note(line(member.this && "serves this page", member.zone, `version ${member.version}`))],
-    [badge(status, state === "alive" || hasLeft ? phase : state), trouble && h("p.note.error", {}, trouble)],
+    [badge(status, state === "alive" || hasLeft ? phase : state), trouble && h("p.note.error", {}, quoted(trouble))],
     [cluster.mode !== "single" && h(`span.swatch.owner-${index % COLORS}`), member.shards],
     line(count(load.runs, "run"), cluster.mode !== "single" && `${load.cpu} % CPU`),
     h(
@@ -164,7 +165,9 @@ function drawTree({ node, kinds, uptime_seconds: seconds }) {
           "p.note.error",
           {},
           moment(failure.at),
-          `: ${cut(failure.reason, 300)} `,
+          ": ",
+          quoted(cut(failure.reason, 300)),
+          " ",
           failure.run_id && h("a", { href: runLink(failure.run_id) }, "Show the run"),
         ),
       h("ul", {}, below(kind)),
@@ -190,7 +193,7 @@ function drawAudit({ items, next, unreachable }) {
       "li",
       {},
       subject !== `run ${run}` && h("b", {}, cut(subject, 80), ": "),
-      cut(detail, 400),
+      quoted(cut(detail, 400)),
       note(
         moment(at),
         " · ",

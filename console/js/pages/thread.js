@@ -6,6 +6,7 @@ import { h, patch } from "../dom.js";
 import { cut, dollars, number, sum, undisguised } from "../format.js";
 import { poll } from "../pace.js";
 import { plainChip } from "../parts/message.js";
+import { quoted } from "../parts/quoted.js";
 import { copy, value } from "../parts/value.js";
 import { badge, button, empty, facts, moment, note } from "../parts/widgets.js";
 import { actions } from "./thread/actions.js";
@@ -39,7 +40,7 @@ export async function threadPage(root, signal, name) {
   };
   await show();
   const fail = (/** @type {Error} */ error) =>
-    error.name === "AbortError" || patch(root, h("p.error", {}, error.message));
+    error.name === "AbortError" || patch(root, h("p.error", {}, quoted(error.message)));
   addEventListener("hashchange", () => show().catch(fail), { signal });
 }
 

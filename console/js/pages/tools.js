@@ -8,6 +8,7 @@ import { h, patch } from "../dom.js";
 import { count, cut, dollars, duration, line, number } from "../format.js";
 import { poll } from "../pace.js";
 import { dialog, field, schemaFields } from "../parts/forms.js";
+import { quoted } from "../parts/quoted.js";
 import { value } from "../parts/value.js";
 import { badge, button, card, empty, facts, moment, note, searchField, section, table } from "../parts/widgets.js";
 
@@ -84,10 +85,13 @@ function health({ breaker, last_error: error, workers, origins = [], blockedOn =
     breaker.mode !== "auto"
       ? note("set by hand ", !isClosed && breaker.transitions.length > 0 && moment(breaker.transitions.at(-1).at))
       : !isClosed &&
-        note(breaker.transitions.at(-1)?.reason, breaker.open_until && [" · next try ", moment(breaker.open_until)]),
+        note(
+          quoted(breaker.transitions.at(-1)?.reason),
+          breaker.open_until && [" · next try ", moment(breaker.open_until)],
+        ),
     blockedOn.length > 0 && h("p.note.error", {}, `${isClosed ? "Blocked" : "Also"} on ${blockedOn.join(", ")}`),
     blocked.length > 0 && h("p.note.error", {}, cut(`Blocked: ${blocked.map((one) => one.origin).join(", ")}`, 120)),
-    error && note("Failed ", moment(error.at), `: ${cut(error.message, 80)}`),
+    error && note("Failed ", moment(error.at), quoted(`: ${cut(error.message, 80)}`)),
   ];
 }
 
@@ -213,7 +217,7 @@ function describe(tool) {
           ["Timeout", duration(tool.timeout_ms)],
           ["Calls at once", number(tool.concurrency)],
           ["Safe to repeat", tool.idempotent ? "yes" : "no"],
-          ["Last error", tool.last_error?.message],
+          ["Last error", quoted(tool.last_error?.message)],
         ]),
     changes.length > 0 && section("Breaker", facts(changes)),
     value("Input schema", tool.input_schema),
@@ -226,7 +230,7 @@ function tryOut(name, url, schema) {
     const { success, output, text, error, duration_ms: ms } = await post(url, read());
     return success
       ? value(`Output after ${duration(ms)}`, text ?? output)
-      : h("p.callout", { "data-status": "failed" }, error);
+      : h("p.callout", { "data-status": "failed" }, quoted(error));
   });
 }
 

@@ -6,6 +6,7 @@ import { list, path, post, query } from "../api.js";
 import { h } from "../dom.js";
 import { cut, words } from "../format.js";
 import { panel } from "../parts/panel.js";
+import { quoted } from "../parts/quoted.js";
 import {
   badge,
   button,
@@ -74,7 +75,9 @@ function subscriptionRow({ name, url, plan, events, labels: filter, paused, paus
     name,
     [h("a", { href: deliveries }, name), note(url ? cut(url, 120) : `starts the plan ${plan}`)],
     [events.join(", "), h(".row", {}, labels(filter))],
-    paused ? [badge("failed", "paused"), h("p.note.error", {}, cut(reason ?? "", 300))] : badge("completed", "active"),
+    paused
+      ? [badge("failed", "paused"), h("p.note.error", {}, quoted(cut(reason ?? "", 300)))]
+      : badge("completed", "active"),
     h(".row", {}, button("Send a test", test)),
   ];
 }
@@ -100,7 +103,7 @@ function refusedRow({ at, node, hook, reason, detail }) {
   return [
     null,
     h("a", { href: here({ hook, refused: "" }) }, cut(hook, 80)),
-    [h("b", {}, words(reason)), note(cut(detail, 300))],
+    [h("b", {}, words(reason)), note(quoted(cut(detail, 300)))],
     [moment(at), note(node)],
   ];
 }

@@ -9,6 +9,7 @@ import { poll } from "../pace.js";
 import { evaluateButton } from "../parts/evaluate.js";
 import { HEADS, PERIODS, cells, none, partial, periodStart, watchFigures } from "../parts/figures.js";
 import { dialog } from "../parts/forms.js";
+import { quoted } from "../parts/quoted.js";
 import { value } from "../parts/value.js";
 import { badge, button, card, empty, note, selector, table } from "../parts/widgets.js";
 
@@ -57,7 +58,7 @@ function watch(root, signal) {
     const workflows = tools.filter((tool) => tool.workflow).map((tool) => workflowRow(tool, selection));
     patch(
       root,
-      stats instanceof Error && h("p.error", {}, `No figures: ${stats.message}`),
+      stats instanceof Error && h("p.error", {}, quoted(`No figures: ${stats.message}`)),
       selection && partial(selection),
       h(
         ".card",

@@ -4,6 +4,7 @@ import { runLink } from "../address.js";
 import { h } from "../dom.js";
 import { count, cut, dollars, json, line } from "../format.js";
 import { asRead, sideBySide } from "./differences.js";
+import { quoted } from "./quoted.js";
 import { value } from "./value.js";
 import { badge, button, note, section, soft } from "./widgets.js";
 
@@ -85,7 +86,7 @@ function missed({ step, text, call, nearest }, source) {
     ".stack.tight.miss",
     {},
     h("h3", {}, "Where it diverged"),
-    h("p.callout", { "data-status": "waiting" }, cut(text, 600)),
+    h("p.callout", { "data-status": "waiting" }, quoted(cut(text, 600))),
     call && sideBySide(titles, [nearest?.input, call.input]),
   );
 }

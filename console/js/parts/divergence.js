@@ -5,6 +5,7 @@ import { runLink } from "../address.js";
 import { h } from "../dom.js";
 import { json, line } from "../format.js";
 import { dialog } from "./forms.js";
+import { quoted } from "./quoted.js";
 import { code } from "./value.js";
 import { button, note, soft } from "./widgets.js";
 
@@ -51,10 +52,10 @@ export function comparison({ run_id: run, divergence: { reason, call, error, rec
   const instead = call
     ? [title("New call", nameOf(call), h("span.note", {}, "not made")), drawCall(call, twin)]
     : error
-      ? [title("The code raises instead"), h("p.callout", { "data-status": "failed" }, error)]
+      ? [title("The code raises instead"), h("p.callout", { "data-status": "failed" }, quoted(error))]
       : [title("The code returns instead"), note("It ends without these calls.")];
   return [
-    h("p.asked", {}, h("b", {}, "This workflow is held: "), soft(`${reason}.`)),
+    h("p.asked", {}, h("b", {}, "This workflow is held: "), soft(quoted(`${reason}.`))),
     h(".sides", {}, recorded.length > 0 && h(".stack.tight", {}, recorded.map(before)), h(".stack.tight", {}, instead)),
   ];
 }

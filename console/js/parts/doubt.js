@@ -6,6 +6,7 @@ import { h } from "../dom.js";
 import { cut } from "../format.js";
 import { consent, drawCall, evidence, readCall } from "./effects.js";
 import { dialog, field, jsonField } from "./forms.js";
+import { quoted } from "./quoted.js";
 import { button, facts, note, notify } from "./widgets.js";
 
 /**
@@ -98,7 +99,7 @@ const resultFacts = ({ result_schema: schema, refused_result: refused }) =>
   Boolean(schema) &&
   facts([
     ["Result type", h("code", {}, JSON.stringify(schema))],
-    ["Refused result", refused && h("span.error", {}, cut(refused, 600))],
+    ["Refused result", refused && h("span.error", {}, quoted(cut(refused, 600)))],
   ]);
 
 /**

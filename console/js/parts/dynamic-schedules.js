@@ -7,6 +7,7 @@ import { h, patch } from "../dom.js";
 import { count, line, number } from "../format.js";
 import { poll } from "../pace.js";
 import { dialog } from "./forms.js";
+import { quoted } from "./quoted.js";
 import { value } from "./value.js";
 import { button, card, empty, moment, note, searchField, table } from "./widgets.js";
 
@@ -57,7 +58,7 @@ export function dynamicSchedules(signal) {
       // The node refuses a filter that cannot match, and one of an earlier release has no such list.
       const { status, message } = /** @type {{status?: number, message: string}} */ (error);
       if (status !== 400 && status !== 404) throw error;
-      patch(body, empty(message));
+      patch(body, empty(quoted(message)));
     }
   });
   const follow = () => {
@@ -98,7 +99,7 @@ function row(schedule, refresh) {
     last
       ? [h("a", { href: runLink(schedule.last_run_id) }, moment(last)), note(count(schedule.started_total, "run"))]
       : "none yet",
-    [number(schedule.skipped_total), skip && note(moment(skip.at), `: ${skip.detail}`)],
+    [number(schedule.skipped_total), skip && note(moment(skip.at), quoted(`: ${skip.detail}`))],
     h(
       ".row",
       {},

@@ -8,6 +8,7 @@ import { count, cut } from "../format.js";
 import { dialog } from "./forms.js";
 import { currentResults, lateResult } from "./late.js";
 import { namedArguments } from "./named.js";
+import { quoted } from "./quoted.js";
 import { facts, note } from "./widgets.js";
 
 /**
@@ -99,8 +100,8 @@ export const evidence = ({ arguments: input, reference, error, rewound, problem,
   namedArguments(input),
   facts([
     ["Reference", reference && h("code.reference", {}, reference)],
-    rewound ? ["Cause", error] : ["Error", error && h("span.error", {}, cut(error, 600))],
-    ["Last look-up", problem && cut(problem, 600)],
+    rewound ? ["Cause", quoted(error)] : ["Error", error && h("span.error", {}, quoted(cut(error, 600)))],
+    ["Last look-up", problem && quoted(cut(problem, 600))],
   ]),
   late && lateResult(late),
 ];

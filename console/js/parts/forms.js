@@ -2,6 +2,7 @@
 
 import { h } from "../dom.js";
 import { asText, json, line, parse, undisguised } from "../format.js";
+import { quoted } from "./quoted.js";
 import { button } from "./widgets.js";
 
 export const submit = (text) => h("button.primary", { type: "submit" }, text);
@@ -11,7 +12,7 @@ export const field = (label, input, hint) =>
 /** The findings of a refused request, or its message. */
 export function problems(error) {
   const all = error.details?.errors ?? [{ message: error.message }];
-  return all.map(({ path, message }) => h("p.error", {}, path && [h("code", {}, path), ": "], message));
+  return all.map(({ path, message }) => h("p.error", {}, path && [h("code", {}, path), ": "], quoted(message)));
 }
 
 /** A form that runs `action` once at a time, and shows its error. */

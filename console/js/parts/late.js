@@ -3,6 +3,7 @@
 import { get } from "../api.js";
 import { h } from "../dom.js";
 import { cut, inWords, number } from "../format.js";
+import { quoted } from "./quoted.js";
 
 /**
  * @typedef {object} LateResult
@@ -49,6 +50,7 @@ export function lateResult({ step, attempt, output, output_bytes: bytes, error }
     "p.callout.late",
     { "data-status": "waiting" },
     h("b", {}, "Late result"),
-    `: attempt ${attempt} of ${step} has ${cut(end, 600)}`,
+    `: attempt ${attempt} of ${step} has `,
+    error === undefined ? cut(end, 600) : quoted(cut(end, 600)),
   );
 }

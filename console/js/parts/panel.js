@@ -2,6 +2,7 @@
 
 import { h, patch } from "../dom.js";
 import { poll } from "../pace.js";
+import { quoted } from "./quoted.js";
 import { card } from "./widgets.js";
 
 const EVERY_MS = 3000;
@@ -16,7 +17,7 @@ const EVERY_MS = 3000;
  */
 export function panel(title, signal, draw, everyMs = EVERY_MS) {
   const element = h(".stack");
-  const failure = (/** @type {Error} */ error) => card(title, h("p.error", {}, error.message));
+  const failure = (/** @type {Error} */ error) => card(title, h("p.error", {}, quoted(error.message)));
   /** @type {() => void} */
   const refresh = poll(signal, everyMs, async () => patch(element, await draw(refresh).catch(failure)));
   addEventListener("hashchange", refresh, { signal });

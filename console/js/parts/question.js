@@ -11,6 +11,7 @@ import { doubt, settling } from "./doubt.js";
 import { filesIn, gallery } from "./files.js";
 import { budgetFields, dialog, field, form, jsonField, schemaFields, submit } from "./forms.js";
 import { namedArguments } from "./named.js";
+import { quoted } from "./quoted.js";
 import { button, moment, note } from "./widgets.js";
 
 /** Reads a page of `GET /waits`. Without a `kind`, it has all that needs a person. */
@@ -48,7 +49,7 @@ export function deadline(at, warning) {
 export function question(wait, edited) {
   // The warning of a call includes that of its wait.
   const warning = wait.call?.warning ?? wait.warning;
-  return [warning && h("p.error", {}, warning), subject(wait, edited)];
+  return [warning && h("p.error", {}, quoted(warning)), subject(wait, edited)];
 }
 
 function subject(wait, edited) {

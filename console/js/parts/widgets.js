@@ -4,6 +4,7 @@ import { isBound, session } from "../access.js";
 import { choose, param, runsLink, threadLink } from "../address.js";
 import { h } from "../dom.js";
 import { cut, relative, shownName } from "../format.js";
+import { quoted } from "./quoted.js";
 
 /** A status is shown by sign, word and color, never by color alone. */
 export const SIGNS = {
@@ -119,7 +120,7 @@ export function selector(name, label, options) {
 
 /** Shows a message for a few seconds. */
 export function notify(text) {
-  const message = h("p", {}, text);
+  const message = h("p", {}, quoted(text));
   document.querySelector("#notice").replaceChildren(message);
   setTimeout(() => message.remove(), 2500 + 60 * text.length);
 }

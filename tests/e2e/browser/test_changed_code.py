@@ -57,6 +57,10 @@ def test_a_printed_address_starts_a_run_and_the_calls_that_hold_it_are_compared(
     browser.see(".sides mark", "4300")
     assert not browser.has(".sides mark", "card")
     see_as_text(browser, "card")
+    [hold] = studio.api("GET", "/waits?kind=diverged")
+    assert browser.each(".asked code") == hold["divergence"]["reason"].split("`")[1::2]
+    browser.see(".event", "code diverged")
+    assert "`" not in browser.text()
     browser.audit("console-held")
 
     browser.open(studio.page("/waiting"))
@@ -118,7 +122,9 @@ def test_a_run_with_warnings_is_marked_and_they_stay_text(browser: Browser, stud
     attempt = Attempt(studio)
     attempt.send(calls=[{"id": "a", "step": "note"}])
     attempt.send(
-        warnings=[{"kind": "changed_value", "message": markup("warned"), "step": "order.note.1", "count": 2}],
+        warnings=[
+            {"kind": "changed_value", "message": f"use `{markup('warned')}`", "step": "order.note.1", "count": 2}
+        ],
         results=[{"id": "a", "attempt": 1, "changes": [{"path": "history", "items": ["private"]}]}],
         end={"output": 1},
     )
@@ -129,6 +135,7 @@ def test_a_run_with_warnings_is_marked_and_they_stay_text(browser: Browser, stud
     browser.see(".runs .warned", "1 warning")
     browser.click(".runs a.name", "order")
     browser.see(".warning", "2 times")
+    browser.see(".warning code", markup("warned"))
     see_as_text(browser, "warned")
     browser.audit("console-warnings")
     browser.click(".warning a", "note.1")

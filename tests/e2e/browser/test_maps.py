@@ -37,6 +37,15 @@ def test_a_map_shows_its_progress_and_a_fork_redoes_its_failures(browser: Browse
     eventually(lambda: node.api("GET", f"/runs/{run}").get("maps"))
     browser.open(f"{node.url}/#/runs/{run}")
     see_counts(browser, "19 done", "4 failed", "1 running")
+    # The node says "running" too, until the function has left its worker.
+    node.until(run, "waiting")
+    browser.open(f"{node.url}/#/runs")
+    browser.see(f".runs [data-key='{run}'] .badge")
+    assert browser.each(f".runs [data-key='{run}'] .badge", "lastChild.data") == ["running"]
+    assert not browser.has(f".runs [data-key='{run}']", "Waits")
+    browser.click(f".runs [data-key='{run}'] .name")
+    browser.see("#map")
+    assert browser.each(".title [role=status] .badge", "lastChild.data") == ["running"]
     browser.see("#map [role=progressbar][aria-valuenow='23'][aria-valuemax='24']")
     browser.see("#map .tile", "Cost$0.00")
     browser.see(".causes li", "3 items")
@@ -114,6 +123,7 @@ def test_a_map_leads_to_the_item_that_asks_and_to_failures_further_down(browser:
     browser.until("[...document.querySelectorAll('.items .index')].map((one) => one.textContent) == '1'")
     browser.see(".items .badge", "needs approval")
     browser.see("#map .tile", "Time left–")
+    browser.see(".title [role=status]", "waiting")
     browser.audit("map that asks")
     browser.click(".items td a")
     browser.click("button", "Approve")

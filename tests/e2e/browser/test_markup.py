@@ -13,11 +13,13 @@ SCHEMA = {
     "type": "object",
     "properties": {markup("property"): {"enum": [markup("choice")], "description": markup("hint")}},
 }
+ERROR = f"`{markup('error')}` is not `this' or ``that``"
+APPROVAL = f"Run echo `{markup('approval')}`?"
 FAILING = {
     "final_goal": markup("goal"),
     "steps": [
         {"id": "a", "tool": "echo", "input": {markup("key"): markup("output")}, "when": f"\"{markup('when')}\" != ''"},
-        {"id": "b", "tool": "fail", "input": {"kind": "permanent", "message": markup("error")}, "depends_on": ["a"]},
+        {"id": "b", "tool": "fail", "input": {"kind": "permanent", "message": ERROR}, "depends_on": ["a"]},
     ],
 }
 AGENT = {
@@ -28,7 +30,7 @@ AGENT = {
 WAITING = {
     "name": markup("name"),
     "steps": [
-        approval(markup("approval")),
+        approval(APPROVAL),
         {"id": "ask", "wait": {"ask": markup("question"), "schema": SCHEMA}},
         {"id": "solve", "tool": "agent", "input": AGENT},
     ],
@@ -74,14 +76,20 @@ def test_runs_questions_tools_and_the_system(browser: Browser, studio: Studio) -
 def see_runs_and_questions(browser: Browser, studio: Studio, failed: str, waiting: str) -> None:
     browser.open(studio.page("/runs"))
     see_as_text(browser, "prompt goal name error label")
+    assert browser.each(".runs .note code") == [markup("error")]
     browser.audit("markup-runs")
     browser.open(studio.page(f"{failed}?step=a"))
     browser.see("#graph .box")
     see_as_text(browser, "goal error label key output when")
+    for place in (".run-head ~ .callout", ".event"):
+        browser.see(f"{place} code", markup("error"))
+    browser.see(".callout", "is not `this' or ``that``")
     browser.audit("markup-step")
     browser.open(studio.page("/waiting"))
     browser.click("article[data-key*='solve.1.1'] summary", "What led here")
     see_as_text(browser, "name approval question property choice hint argument input answer goal error")
+    browser.see(".ended code", markup("error"))
+    browser.see(".asked", APPROVAL)
     browser.audit("markup-inbox")
     browser.open(studio.page(waiting))
     browser.see("#graph .box")

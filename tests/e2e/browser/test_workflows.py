@@ -104,10 +104,13 @@ def test_a_failed_undo_needs_a_person_until_it_is_checked(browser: Browser, agen
     agency.until(run, "failed")
     browser.open(f"{agency.url}/#/")
     browser.see(".ended li", "1 step not undone")
+    browser.see("#top .counter", "1")
     browser.audit("console-home")
     browser.click(".need", "Failed undos1")
     browser.see(".runs .badge", "failed undo")
     assert browser.each(".runs a.name") == ["stay"]
+    browser.reload()
+    browser.see("#top .counter", "1")
     browser.click(".runs a.name")
     browser.see(".callout", "the hotel takes no cancellations")
     browser.see("#side h2", "mail.1")
@@ -117,6 +120,7 @@ def test_a_failed_undo_needs_a_person_until_it_is_checked(browser: Browser, agen
     browser.fill("dialog input", "cancelled by phone")
     browser.click("dialog [type=submit]")
     browser.see(".need", "Failed undos0")
+    browser.until("!document.querySelector('#top .counter')")
     assert agency.api("GET", f"/runs/{run}")["outcome_checks"][0]["comment"] == "cancelled by phone"
 
 

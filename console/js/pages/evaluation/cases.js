@@ -7,6 +7,7 @@ import { cut, number, score } from "../../format.js";
 import { paced } from "../../pace.js";
 import { comparison } from "../../parts/comparison.js";
 import { OUTCOMES, change, outcomeBadge } from "../../parts/outcomes.js";
+import { quoted } from "../../parts/quoted.js";
 import { chip, empty, note } from "../../parts/widgets.js";
 
 /**
@@ -132,12 +133,12 @@ export function casesPanel(cases, signal) {
     detail.setAttribute("aria-busy", "true");
     const body = one.replay
       ? await get(path`/runs/${one.replay}/comparison`, signal).then(comparison, (error) =>
-          h("p.error", {}, `The runs cannot be compared: ${error.message}`),
+          h("p.error", {}, quoted(`The runs cannot be compared: ${error.message}`)),
         )
       : h(
           "p.callout",
           { "data-status": "waiting" },
-          one.reason,
+          quoted(one.reason),
           " ",
           h("a", { href: runLink(one.source) }, "Show the source"),
         );
@@ -152,7 +153,7 @@ export function casesPanel(cases, signal) {
         note(one.replay ? OUTCOMES[one.outcome]?.meaning : "This run was not replayed."),
         h(".row.end", {}, scoreChanges(one)),
       ),
-      ...(isExplained ? [] : [h("p.error", {}, one.reason)]),
+      ...(isExplained ? [] : [h("p.error", {}, quoted(one.reason))]),
       body,
     );
     const { top } = detail.getBoundingClientRect();

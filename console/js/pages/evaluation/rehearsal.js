@@ -5,6 +5,7 @@ import { get, path } from "../../api.js";
 import { h, patch } from "../../dom.js";
 import { count, dollars, line, number } from "../../format.js";
 import { sideBySide } from "../../parts/differences.js";
+import { quoted } from "../../parts/quoted.js";
 import { value } from "../../parts/value.js";
 import { badge, chip, note, soft } from "../../parts/widgets.js";
 
@@ -108,7 +109,7 @@ export function verdictsPanel(cases, signal) {
     const calls = changedCalls(call, recorded ?? []);
     const link = h("a.end", { href: runLink(one.source) }, "Show the run");
     const head = h(".row", {}, verdictOf(one.verdict), note(VERDICTS[one.verdict]?.meaning), link);
-    detail.replaceChildren(h(".stack", {}, head, reason && h("p", {}, reason), calls));
+    detail.replaceChildren(h(".stack", {}, head, reason && h("p", {}, quoted(reason)), calls));
   }
 
   addEventListener("hashchange", draw, { signal });

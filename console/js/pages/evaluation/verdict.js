@@ -3,6 +3,7 @@
 import { h } from "../../dom.js";
 import { count, dollars, line, number, percent, score } from "../../format.js";
 import { OUTCOMES, change } from "../../parts/outcomes.js";
+import { quoted } from "../../parts/quoted.js";
 import { badge, card, soft, table, tile } from "../../parts/widgets.js";
 
 /**
@@ -67,7 +68,7 @@ export function verdict({ passed, complete, thresholds, errors = [], warnings = 
   const missed = thresholds.filter((one) => !one.passed).map(spelled);
   const all = count(thresholds.length, "threshold");
   const [status, title, text] = !complete
-    ? ["waiting", "Incomplete, so it cannot pass.", errors.map((error) => `\n${error}`)]
+    ? ["waiting", "Incomplete, so it cannot pass.", errors.map((error) => quoted(`\n${error}`))]
     : !passed
       ? ["failed", "Not passed.", missed.map(({ title, limit, value }) => `${title}: ${value}, but must be ${limit}. `)]
       : thresholds.length
@@ -75,7 +76,7 @@ export function verdict({ passed, complete, thresholds, errors = [], warnings = 
         : ["pending", "Finished.", "It has no thresholds, so the verdict is yours."];
   return [
     h("p.callout.verdict", { "data-status": status }, h("b", {}, title), " ", text),
-    warnings.length > 0 && h("p.callout", { "data-status": "waiting" }, warnings.join("\n")),
+    warnings.length > 0 && h("p.callout", { "data-status": "waiting" }, quoted(warnings.join("\n"))),
   ];
 }
 

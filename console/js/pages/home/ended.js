@@ -1,6 +1,6 @@
 // Runs that ask nothing, but that somebody should look at: failed undos, unknown outcomes, and the latest failures.
 
-import { may, mayStart } from "../../access.js";
+import { may, mayStart, session } from "../../access.js";
 import { param, runLink, runsLink } from "../../address.js";
 import { listRuns, path, post } from "../../api.js";
 import { errorOf } from "../../compat.js";
@@ -11,6 +11,7 @@ import { callList, doubtfulCalls } from "../../parts/effects.js";
 import { dialog, field } from "../../parts/forms.js";
 import { panel } from "../../parts/panel.js";
 import { listWaits } from "../../parts/question.js";
+import { quoted } from "../../parts/quoted.js";
 import { button, card, moment, note } from "../../parts/widgets.js";
 
 /** @import { Found } from "../home.js" */
@@ -28,7 +29,7 @@ export const ENDED = {
 };
 const [MOST_READ, MOST_SHOWN, MOST_WAITS] = [20, 5, 100];
 /** A search for failed undos reads many runs. */
-const SEARCH_EVERY_MS = 15_000;
+export const SEARCH_EVERY_MS = 15_000;
 
 /**
  * `learn` gets what each filter has found.
@@ -39,8 +40,7 @@ export function endedRuns(signal, learn) {
     /** @param {() => void} refresh */
     const draw = async (refresh) => {
       const filter = { [name]: "true", label: param("label") };
-      const found = await listRuns({ ...filter, limit: MOST_READ }, signal);
-      if (name === "unknown_outcomes") found.items = await withoutListedCalls(found.items, signal);
+      const found = await findEnded(name, filter.label, signal);
       learn({ [name]: found });
       return found.items.length ? card(title, note(advice), rows(found, filter, refresh)) : [];
     };
@@ -55,12 +55,23 @@ export function endedRuns(signal, learn) {
 }
 
 /**
- * Leaves out the runs whose calls the inbox shows. One that remains has had a late success of a call that was repeated.
- * @type {(runs: any[], signal: AbortSignal) => Promise<any[]>}
+ * The runs that a filter of `ENDED` finds. Without a label, `session` emits their number as `counted`, for the top bar.
+ * @type {(name: string, label: string, signal: AbortSignal) => Promise<Found>}
  */
-async function withoutListedCalls(runs, signal) {
+export async function findEnded(name, label, signal) {
+  const found = await listRuns({ [name]: "true", label, limit: MOST_READ }, signal);
+  if (name === "unknown_outcomes") found.items = await withoutListedCalls(found.items, label, signal);
+  if (!label) session.dispatchEvent(new CustomEvent("counted", { detail: { [name]: found.items.length } }));
+  return found;
+}
+
+/**
+ * Leaves out the runs whose calls the inbox shows. One that remains has had a late success of a call that was repeated.
+ * @type {(runs: any[], label: string, signal: AbortSignal) => Promise<any[]>}
+ */
+async function withoutListedCalls(runs, label, signal) {
   if (!runs.length) return runs;
-  const { items } = await listWaits({ kind: "outcome", label: param("label"), limit: MOST_WAITS }, signal);
+  const { items } = await listWaits({ kind: "outcome", label, limit: MOST_WAITS }, signal);
   const listed = new Set(items.map((/** @type {any} */ wait) => wait.run_id));
   return runs.filter((run) => !listed.has(run.run_id));
 }
@@ -97,7 +108,7 @@ function rows({ items, next }, filter, checked) {
         h("span.note", {}, moment(run.completed_at ?? run.created_at)),
       ),
       run.preview?.input && note(cut(run.preview.input, 80)),
-      run.error && h("p.note.error", {}, cut(errorOf(run), 160)),
+      run.error && h("p.note.error", {}, quoted(cut(errorOf(run), 160))),
       h(
         ".row.spread.note",
         {},
@@ -122,6 +133,7 @@ export async function markChecked(run, checked) {
   ];
   dialog("Mark this run as checked?", content, "Mark as checked", async () => {
     await post(path`/runs/${run}/mark-checked`, { comment: comment.value });
+    session.dispatchEvent(new Event("answered"));
     checked();
   });
 }

@@ -2,6 +2,7 @@
 
 import { h } from "../../dom.js";
 import { cut, duration, line, words } from "../../format.js";
+import { quoted } from "../../parts/quoted.js";
 import { code, excerpt } from "../../parts/value.js";
 import { badge, moment, note, section, soft } from "../../parts/widgets.js";
 
@@ -65,7 +66,7 @@ export function attempts(step) {
           ),
         ),
       ),
-      one.error && note(cut(one.error, 500)),
+      one.error && note(quoted(cut(one.error, 500))),
       one !== top &&
         hasDetails(one) &&
         h("details", {}, h("summary", {}, "Traceback and log"), h(".stack.tight", {}, details(one, code))),

@@ -8,6 +8,7 @@ import { count, cut, line } from "../../format.js";
 import { hasEnded, isUndo } from "../../model.js";
 import { GUARD, askToRepeat, callList, consent, doubtfulCalls } from "../../parts/effects.js";
 import { dialog } from "../../parts/forms.js";
+import { quoted } from "../../parts/quoted.js";
 import { button } from "../../parts/widgets.js";
 
 export function relatives({ id, view, steps, item }) {
@@ -99,7 +100,7 @@ export function undos(run, reopened) {
     : ["undo", "undone", "undos"];
   const failures = run.steps.filter((step) => isUndo(step) && step.status === "failed").slice(0, 3);
   const why = ({ id, error }) =>
-    h("p", {}, h("a", { href: here({ step: id }) }, run.nameOf(id)), `: ${cut(error ?? "", 200)}`);
+    h("p", {}, h("a", { href: here({ step: id }) }, run.nameOf(id)), quoted(`: ${cut(error ?? "", 200)}`));
   return h(
     ".callout.row.spread",
     { "data-status": failed ? "failed" : run.onlyCleansUp && !pending ? "completed" : "waiting" },

@@ -8,6 +8,7 @@ import { isInside } from "../../model.js";
 import { paced } from "../../pace.js";
 import { SETTLEMENTS } from "../../parts/doubt.js";
 import { dialog } from "../../parts/forms.js";
+import { quoted } from "../../parts/quoted.js";
 import { virtualList } from "../../parts/rows.js";
 import { value } from "../../parts/value.js";
 import { button, chip } from "../../parts/widgets.js";
@@ -121,7 +122,9 @@ function brief({ seq, at, type, step, attempt, by, data = {} }) {
     data.groups?.join(", ") ??
     decision(data.data);
   const detail = cut(line(attempt > 1 && `attempt ${attempt}`, by && `by ${shownName(by)}`, text), 200);
-  return { seq, at, type, step, by, detail };
+  // A question and a person's comment keep each character.
+  const isMessage = Boolean(data.error || data.problem || data.message || data.reason) || type === "replay_diverged";
+  return { seq, at, type, step, by, detail, isMessage };
 }
 
 function decision(data) {
@@ -129,7 +132,7 @@ function decision(data) {
   return data.approved ? `approved${data.input ? " with changes" : ""}` : "rejected";
 }
 
-function row(run, { seq, at, type, step, by, detail }, open) {
+function row(run, { seq, at, type, step, by, detail, isMessage }, open) {
   const cells = [
     h("span.figure.soft", {}, seq),
     h(
@@ -144,7 +147,7 @@ function row(run, { seq, at, type, step, by, detail }, open) {
       " ",
       h("b", {}, step && (param("internal") ? step : run.nameOf(step))),
       " ",
-      h("span.soft", { title: by }, detail),
+      h("span.soft", { title: by }, isMessage ? quoted(detail) : detail),
     ),
   ];
   const element = button(cells, () => open(seq), ".event");

@@ -8,6 +8,7 @@ import { count, cut, json, number } from "../../format.js";
 import { workflowOf } from "../../model.js";
 import { GUARD, callList, consent, placesIn } from "../../parts/effects.js";
 import { dialog, jsonField, problems } from "../../parts/forms.js";
+import { quoted } from "../../parts/quoted.js";
 import { button, note } from "../../parts/widgets.js";
 
 /** The button that forks the run `id`; with `from`, that step and all behind it run again. */
@@ -119,6 +120,6 @@ function describe(outcome) {
       ),
     effects?.length > 0 && h("p.error", {}, "The fork may repeat calls that have failed, perhaps after their effect."),
     outcome.completed_calls && h("p.error", {}, "The fork may repeat at-most-once calls that have completed."),
-    error && h("p.error", {}, `It would fail: ${cut(error, 400)}`),
+    error && h("p.error", {}, quoted(`It would fail: ${cut(error, 400)}`)),
   ];
 }

@@ -10,6 +10,7 @@ import { elapsed, hasEnded, progress, standing, tally, tokensOf } from "../../mo
 import { budgetFields, dialog } from "../../parts/forms.js";
 import { lateResult } from "../../parts/late.js";
 import { callsBar, failures } from "../../parts/progress.js";
+import { quoted, quotedWait } from "../../parts/quoted.js";
 import { retry } from "../../parts/retry.js";
 import { runNotice } from "../../parts/rewind.js";
 import { scoreButton, scoreTiles } from "../../parts/scores.js";
@@ -78,7 +79,7 @@ export function particulars(run, retried) {
         tile(
           view.workflow ? "Calls done" : !view.calls && run.children.size > 1 ? "Steps, also nested" : "Steps done",
           [number(calls.done), soft(` of ${number(calls.total)}`, calls.failed > 0 && " · "), failures(calls)],
-          callsBar(calls, view.status),
+          callsBar(calls, view.status, standing(view)[0]),
         ),
         spending(view),
         costliest(run),
@@ -99,7 +100,7 @@ function why(run) {
       "p.callout",
       { "data-status": "failed" },
       isNamed && h("b", {}, `${run.nameOf(step)} failed: `),
-      cut(isNamed ? errorOf(run.view).replace(`${step}: `, "") : errorOf(run.view), 600),
+      quoted(cut(isNamed ? errorOf(run.view).replace(`${step}: `, "") : errorOf(run.view), 600)),
       " ",
       isHidden && h("a", { href: here({ step }) }, "Show the step"),
     );
@@ -111,7 +112,7 @@ function why(run) {
     !(wait?.kind === "child" && run.hasOpenMap) &&
     runWaiting({ ...run.view, asking: undefined, calls_in_doubt: undefined });
   const holder = wait?.turn && [" ", h("a", { href: runLink(wait.turn) }, "Show that turn")];
-  return text && h("p.callout", { "data-status": "waiting" }, cut(text, 600), holder);
+  return text && h("p.callout", { "data-status": "waiting" }, quotedWait(wait, cut(text, 600)), holder);
 }
 
 /** The items that have failed further down, which the run's own counts show as done. */
@@ -178,7 +179,7 @@ function actions(view, retried) {
   const raise = () => {
     const limit = exhaustedLimit(view);
     const { element, read } = budgetFields({ [limit]: view.budget?.[limit] });
-    dialog("Add to the budget", [h("p.note", {}, view.error), element], "Retry", () => {
+    dialog("Add to the budget", [h("p.note", {}, quoted(view.error)), element], "Retry", () => {
       // The budget of a label is not the run's own, and has room again the next day.
       if (limit && !read()) throw new Error("Enter how much to add.");
       return retry(view.run_id, { budget: read() }, retried);

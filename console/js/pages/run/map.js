@@ -8,6 +8,7 @@ import { h, patch } from "../../dom.js";
 import { count, cut, dollars, duration, line, number, percent, score } from "../../format.js";
 import { hasEnded } from "../../model.js";
 import { progressBar } from "../../parts/progress.js";
+import { quoted } from "../../parts/quoted.js";
 import { badge, note, sign, soft, tile } from "../../parts/widgets.js";
 import { itemList, showItems } from "./map/items.js";
 import { redoButton } from "./map/redo.js";
@@ -141,10 +142,10 @@ function causes(map) {
       h(
         "div",
         {},
-        h("p.cause", {}, shown(error)),
+        h("p.cause", {}, quoted(shown(error))),
         note(
           example.run_id ? h("a", { href: runLink(example.run_id) }, `Item ${example.index}`) : `Item ${example.index}`,
-          example.message !== error && `: ${shown(example.message)}`,
+          example.message !== error && quoted(`: ${shown(example.message)}`),
         ),
       ),
     );

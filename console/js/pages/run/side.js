@@ -9,6 +9,7 @@ import { elapsed, hasEnded, isCode, isInside, isProxied, standing, tokensOf } fr
 import { paced, poll } from "../../pace.js";
 import { SETTLEMENTS } from "../../parts/doubt.js";
 import { writing } from "../../parts/message.js";
+import { quoted, quotedWait } from "../../parts/quoted.js";
 import { excerpt, value } from "../../parts/value.js";
 import { badge, facts, meter, note, section, soft } from "../../parts/widgets.js";
 import { attempts, featuredDetails } from "./attempts.js";
@@ -150,19 +151,20 @@ function stepFacts(step, parent, run, child, details) {
       ),
       h("a.button.quiet", { href: here({ step: "-" }) }, "Overview"),
     ),
-    step.error && excerpt(step.error, (text) => h("p.callout", { "data-status": "failed" }, text)),
+    step.error && excerpt(step.error, (text) => h("p.callout", { "data-status": "failed" }, quoted(text))),
     undoing?.endsWith("_failed") &&
       h(
         "p.callout",
         { "data-status": "failed" },
-        `The ${run.onlyCleansUp ? "clean-up" : "undo"} failed: ${cut(undo.error ?? "", 400)}`,
+        quoted(`The ${run.onlyCleansUp ? "clean-up" : "undo"} failed: ${cut(undo.error ?? "", 400)}`),
       ),
     details,
     isCode(step) &&
       step.status === "waiting" &&
       !step.waiting_for &&
       note("The function is suspended, and no worker holds it. It runs again from the top when one of its calls ends."),
-    step.waiting_for && h("p.callout", { "data-status": "waiting" }, cut(waiting(step.waiting_for), 400)),
+    step.waiting_for &&
+      h("p.callout", { "data-status": "waiting" }, quotedWait(step.waiting_for, cut(waiting(step.waiting_for), 400))),
     facts([
       ["Function", step.local && `${step.target}, in the workflow's process`],
       ["Label", step.called_by && step.name],

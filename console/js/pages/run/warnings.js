@@ -6,6 +6,7 @@ import { h } from "../../dom.js";
 import { count, number } from "../../format.js";
 import { sideBySide } from "../../parts/differences.js";
 import { dialog } from "../../parts/forms.js";
+import { quoted } from "../../parts/quoted.js";
 import { button, note, soft } from "../../parts/widgets.js";
 
 /** @import { Run } from "../../model.js" */
@@ -38,7 +39,7 @@ function row(run, { kind, step, message, count: times }, edits) {
     " at ",
     h("a", { href: here({ step }) }, run.nameOf(step)),
     ": ",
-    message,
+    quoted(message),
     " ",
     soft("(", h("code", {}, kind), times > 1 && `, ${number(times)} times`, ")"),
     edits.map((call) => editButton(run, call)),

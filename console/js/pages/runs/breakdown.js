@@ -6,6 +6,7 @@ import { h } from "../../dom.js";
 import { count } from "../../format.js";
 import { HEADS, cells } from "../../parts/figures.js";
 import { dialog, field } from "../../parts/forms.js";
+import { quoted } from "../../parts/quoted.js";
 import { button, chip, empty, note, soft, table } from "../../parts/widgets.js";
 import { narrow, refine } from "./filter.js";
 
@@ -42,7 +43,8 @@ export function breakdown({ groups, more_groups: more }) {
         { plan: "Without a name", model: "No model, or in child runs", error: "Not failed" }[by] ??
           `Without ${nameOf(by)}`,
       );
-    if (by === "model" || by === "error") return key;
+    if (by === "error") return quoted(key);
+    if (by === "model") return key;
     const href = by.startsWith("label:") ? narrow("label", `${nameOf(by)}=${key}`) : refine({ [by]: key });
     return h("a", { href }, key);
   };

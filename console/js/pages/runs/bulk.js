@@ -7,6 +7,7 @@ import { count, cut } from "../../format.js";
 import { hasEnded } from "../../model.js";
 import { CHECK_FIRST, GUARD, callList, consent, repeating } from "../../parts/effects.js";
 import { dialog } from "../../parts/forms.js";
+import { quoted } from "../../parts/quoted.js";
 import { button, notify, soft } from "../../parts/widgets.js";
 
 /** The bar of actions for the chosen `runs`; `clear` ends the choice. */
@@ -35,7 +36,7 @@ function confirm(title, runs, act, done) {
   async function refusal(id, { message, details: { steps = [], possible_effects: effects = [] } }) {
     const link = h("a", { href: runLink(id) }, id);
     const hasUnknown = steps.some((step) => !effects.some(({ via }) => via === step));
-    if (!effects.length || hasUnknown) return h("p.error", {}, link, `: ${message}`);
+    if (!effects.length || hasUnknown) return h("p.error", {}, link, quoted(`: ${message}`));
     const onchange = ({ target }) => allowed.set(id, target.checked && effects);
     const { element } = consent("Make these calls again", { onchange });
     return h(

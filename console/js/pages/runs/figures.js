@@ -4,6 +4,7 @@ import { param } from "../../address.js";
 import { h, patch, s } from "../../dom.js";
 import { count, dollars, duration, number, percent, score } from "../../format.js";
 import { costOf, partial, watchFigures } from "../../parts/figures.js";
+import { quoted } from "../../parts/quoted.js";
 import { soft, tile } from "../../parts/widgets.js";
 import { breakdown, groupings } from "./breakdown.js";
 import { scoreFilter } from "./filter.js";
@@ -35,7 +36,7 @@ export function showFigures(root, filter, signal) {
   watchFigures({ ...filter, by: param("by") || "status", window, step }, signal, (stats) => {
     root.removeAttribute("aria-busy");
     if (stats instanceof Error)
-      return patch(root, h("p.error", {}, `No figures: ${stats.message}`), h(".row", {}, groupings()));
+      return patch(root, h("p.error", {}, quoted(`No figures: ${stats.message}`)), h(".row", {}, groupings()));
     const { selection } = stats;
     patch(
       root,

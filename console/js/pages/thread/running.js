@@ -7,6 +7,7 @@ import { cut, waiting } from "../../format.js";
 import { Run, hasEnded } from "../../model.js";
 import { paced } from "../../pace.js";
 import { writing } from "../../parts/message.js";
+import { quotedWait } from "../../parts/quoted.js";
 import { isAnswerable, questionsPanel } from "../run/questions.js";
 
 /**
@@ -50,7 +51,9 @@ async function watch(element, id, signal, changed) {
     patch(
       live,
       [...run.texts].slice(0, 3).map(writing),
-      wait && !isAnswerable(wait) && h("p.callout", { "data-status": "waiting" }, cut(waiting(wait), 400)),
+      wait &&
+        !isAnswerable(wait) &&
+        h("p.callout", { "data-status": "waiting" }, quotedWait(wait, cut(waiting(wait), 400))),
     );
   });
   /** @type {(type: string, event: any) => void} */

@@ -9,6 +9,7 @@ import { hasEnded } from "../../model.js";
 import { filesIn, gallery } from "../../parts/files.js";
 import { dialog } from "../../parts/forms.js";
 import { said } from "../../parts/message.js";
+import { quoted } from "../../parts/quoted.js";
 import { scoreTags } from "../../parts/scores.js";
 import { excerpt } from "../../parts/value.js";
 import { badge, button, moment, note, section } from "../../parts/widgets.js";
@@ -142,7 +143,7 @@ function outcome({ number, run_id: id, status, workflow, result, error, cost_usd
     {},
     workflow && result != null && h(".message", { "data-role": "assistant" }, content("assistant", result)),
     ["failed", "cancelled"].includes(status) &&
-      h(".callout", { "data-status": status }, error && h("p", {}, cut(error, 600)), note(INTERRUPTED)),
+      h(".callout", { "data-status": status }, error && h("p", {}, quoted(cut(error, 600))), note(INTERRUPTED)),
     h(
       ".row.note",
       {},

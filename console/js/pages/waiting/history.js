@@ -5,6 +5,7 @@ import { get, path } from "../../api.js";
 import { h } from "../../dom.js";
 import { count, cut, duration, inWords, line } from "../../format.js";
 import { Run, elapsed, isProxied, shortAddress } from "../../model.js";
+import { quoted } from "../../parts/quoted.js";
 import { badge, note, soft } from "../../parts/widgets.js";
 
 const MOST_SHOWN = 6;
@@ -42,6 +43,7 @@ async function read(wait, signal) {
     steps: steps.map((step) => ({
       id: step.id,
       status: step.status,
+      isError: Boolean(step.error),
       about: line(step.target ?? step.tool_name, step.started_at && duration(elapsed(step))),
       result: outcome(step),
     })),
@@ -50,14 +52,14 @@ async function read(wait, signal) {
 
 function content({ run_id: run, workflow, history }) {
   if (!history) return note("Loading…");
-  if (history.error) return h("p.error", {}, history.error);
+  if (history.error) return h("p.error", {}, quoted(history.error));
   const { start, earlier, steps } = history;
-  const row = ({ id, status, about, result }) =>
+  const row = ({ id, status, about, result, isError }) =>
     h(
       "li",
       {},
       h(".row", {}, h("a", { href: runLink(run, id) }, shortAddress(id, workflow)), badge(status), soft(about)),
-      result && note(result),
+      result && note(isError ? quoted(result) : result),
     );
   return [
     start && note("Started with ", start),

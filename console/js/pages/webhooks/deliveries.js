@@ -6,6 +6,7 @@ import { get, listRuns, path, post } from "../../api.js";
 import { h } from "../../dom.js";
 import { cut, waiting } from "../../format.js";
 import { panel } from "../../parts/panel.js";
+import { quoted, quotedWait } from "../../parts/quoted.js";
 import { retry } from "../../parts/retry.js";
 import { badge, button, card, chip, empty, moment, note, table } from "../../parts/widgets.js";
 
@@ -82,7 +83,11 @@ function row(run, error, refresh) {
       h("a", { href: runLink(id) }, labels.subscription_event ?? id),
       note(moment(run.created_at), about && [" · ", h("a", { href: runLink(about) }, "Show its run")]),
     ],
-    [badge(status, state), error && h("p.note.error", {}, cut(error, 300)), wait && note(waiting(wait))],
+    [
+      badge(status, state),
+      error && h("p.note.error", {}, quoted(cut(error, 300))),
+      wait && note(quotedWait(wait, waiting(wait))),
+    ],
     h(".row", {}, may("operate") && action),
   ];
 }

@@ -6,6 +6,7 @@ import { errorOf } from "../../../compat.js";
 import { h, patch } from "../../../dom.js";
 import { count, cut, dollars, inWords, line, membersOf, number } from "../../../format.js";
 import { paced } from "../../../pace.js";
+import { quoted } from "../../../parts/quoted.js";
 import { badge, chip, empty, sign, soft, table } from "../../../parts/widgets.js";
 
 /**
@@ -37,7 +38,7 @@ export function itemList({ url, signal }, shown) {
     const asked = { step: map.step, status: param("items"), error: param("error"), after: param("after"), limit: PAGE };
     const content = await get(`${url}/items${query(asked)}`, signal).then(
       (page) => rows(map, page),
-      (error) => (error.isTemporary ? Promise.reject(error) : h("p.error", {}, error.message)),
+      (error) => (error.isTemporary ? Promise.reject(error) : h("p.error", {}, quoted(error.message))),
     );
     patch(element, h(".row.spread", {}, h("h3", {}, "Items"), filters(map)), content);
   });
@@ -53,7 +54,7 @@ function filters(map) {
     chip(showItems(map, {}), !status, "all"),
     Object.entries(LOOKS).map(([items, look]) => chip(showItems(map, { items }), items === status, sign(look), items)),
     error !== "" &&
-      chip(showItems(map, { items: status }), true, `${cut(errorOf({ error, workflow: map.workflow }), 40)} ×`),
+      chip(showItems(map, { items: status }), true, quoted(cut(errorOf({ error, workflow: map.workflow }), 40)), " ×"),
   );
 }
 
@@ -92,7 +93,7 @@ function cellsOf({ workflow }, item) {
       soft(remarks),
     ],
     status === "failed" && error
-      ? h("span.error", {}, cut(errorOf({ error: error.message, workflow }), CHARACTERS))
+      ? h("span.error", {}, quoted(cut(errorOf({ error: error.message, workflow }), CHARACTERS)))
       : status === "done" && cut(inWords(output), CHARACTERS),
     Boolean(spent?.model_calls) && dollars(spent?.usd),
   ];
