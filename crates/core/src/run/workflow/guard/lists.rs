@@ -176,7 +176,11 @@ impl Choosing<'_> {
             taking.is_successor |= !origin.was_tried;
         }
         let chosen: HashSet<_> = matches.iter().map(|it| it.number).collect();
-        taking.replaced = self.replaced(&origins, &chosen, list);
+        taking.replaced = self.sharing(&origins, &chosen);
+        // The second try of a map stands for the first try, and so for no unreached map.
+        if taking.replaced.is_empty() && (chosen.is_empty() || taking.is_successor) {
+            taking.replaced.extend(self.safely_replaced(&origins, list));
+        }
         taking.is_successor |= !taking.replaced.is_empty() || list.count() == 0;
         taking.oldest = self.maps_like(new).next();
         taking.is_successor = taking.is_successor || self.is_new_chunk(&origins);
@@ -275,26 +279,21 @@ impl Choosing<'_> {
         found.into_values().collect()
     }
 
-    /// The unreached maps that a new one replaces: those that have had one of its items. A list without any such item
-    /// may be the same work in another form, so it replaces the oldest one only if nothing could be done twice.
-    fn replaced(
-        &self,
-        origins: &[Origin],
-        chosen: &HashSet<ItemNumber>,
-        list: &ItemList,
-    ) -> BTreeSet<StepIndex> {
+    /// The unreached maps that have had one of the chosen items. The new map replaces them.
+    fn sharing(&self, origins: &[Origin], chosen: &HashSet<ItemNumber>) -> BTreeSet<StepIndex> {
         let unreached = origins.iter().filter_map(|origin| origin.unreached);
-        if chosen.is_empty() {
-            let has_work = |step| self.run.items_of_map(step).any(|(_, it)| it.has_work());
-            let oldest = unreached.take(1);
-            return oldest
-                .filter(|step| list.count() == 0 || !has_work(*step))
-                .collect();
-        }
         let shares = |step: &StepIndex| {
             (self.run.map(*step)).is_some_and(|map| map.list.iter().any(|it| chosen.contains(it)))
         };
         unreached.filter(shares).collect()
+    }
+
+    /// The map that a list replaces if it shares no item with any unreached one. It may be the same work in another form,
+    /// so it replaces the oldest one only if nothing could be done twice.
+    fn safely_replaced(&self, origins: &[Origin], list: &ItemList) -> Option<StepIndex> {
+        let has_work = |step| self.run.items_of_map(step).any(|(_, it)| it.has_work());
+        let oldest = origins.iter().find_map(|origin| origin.unreached);
+        oldest.filter(|step| list.count() == 0 || !has_work(*step))
     }
 
     /// Whether the items in `conflicts` stay as they are, although their inputs have changed. An error is the hold in which

@@ -136,6 +136,24 @@ fn a_list_in_an_earlier_order_takes_its_items_back() {
 }
 
 #[test]
+fn a_list_may_be_empty_in_every_other_replay() {
+    let (full, empty) = (list("a.1", &[1, 2]), list("b.1", &[]));
+    let mut batch = Batch::making(&full, Limits::default());
+    batch.results("a.1");
+    for _ in 0..2 {
+        batch.replay(&empty, &["a.1"]);
+        assert_eq!(batch.results("b.1"), json!([]));
+        batch.replay(&full, &["b.1"]);
+        assert_eq!(batch.results("a.1"), json!([10, 20]));
+        assert_eq!(batch.flow.item("b.1")["again"], true);
+    }
+    batch.replay(&empty, &["a.1"]);
+    assert_eq!(batch.results("b.1"), json!([]));
+    assert_eq!(batch.ran, [1, 2]);
+    batch.complete(&["a.1"]);
+}
+
+#[test]
 fn a_replay_keeps_failures_and_a_retry_redoes_them() {
     let mut batch = Batch::making(&list("a.1", &[1, 2, 3]), Limits::default());
     batch.finish(failing(&[2]));
