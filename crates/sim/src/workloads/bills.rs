@@ -26,8 +26,28 @@ pub(super) async fn run() {
     steps::every(4_000, case).await;
 }
 
-/// Draws the input of both workflows.
+/// Draws the input of both workflows. A third of the bills aim at a situation that a free draw seldom reaches.
 fn draw(bill: usize) -> Value {
+    let mut input = draw_freely(bill);
+    let aim = match below(6) {
+        // The second try begins while the first is in doubt, and no look-up can settle that.
+        0 => json!({
+            "place": "direct", "cut": "Hedge", "tries": 2, "patience": bank::TIMEOUT + below(1_000),
+            "safeguards": ["look_up", "look_up"], "approves": false, "hidden": true,
+        }),
+        // A call waits for its approval, while a deployment gives it a look-up.
+        1 => {
+            json!({ "cut": "Never", "safeguards": [pick(&["none", "once"]), "look_up"], "approves": true })
+        }
+        _ => return input,
+    };
+    for (name, value) in aim.as_object().into_iter().flatten() {
+        input[name] = value.clone();
+    }
+    input
+}
+
+fn draw_freely(bill: usize) -> Value {
     let place = pick(&["direct", "direct", "inner", "child"]);
     // How the function stops waiting for a try. After `Hedge`, the try goes on without a drop.
     let cut = match place {
