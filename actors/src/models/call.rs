@@ -95,7 +95,8 @@ async fn admit_and_send(
     let name = &call.model;
     let entry = services.tools.model(name).ok_or_else(|| {
         ToolError::permanent(format!(
-            "unknown model \"{name}\"; add [models.{name}] with wire, url and model to crane.toml on every node"
+            "unknown model \"{name}\"; add [models.{name}] with wire, url and model to crane.toml on every node. \
+             The wire is the provider's kind of API, such as \"openai\" or \"anthropic\""
         ))
     })?;
     let settings = scripted::settings(services, &entry, Some(name), how.origin);

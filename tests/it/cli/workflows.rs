@@ -91,7 +91,7 @@ fn commands_agree_about_a_held_run() {
     let home = Home::new();
     let node = with_held_run(&home);
     let top = format!("top --server {}", node.url());
-    let repeat = "so that the effect happens again: crane runs answer";
+    let repeat = "which may repeat an effect: crane runs answer";
     let cases = [
         ("runs list --status hold", ", held"),
         (top.as_str(), " held "),

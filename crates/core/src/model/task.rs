@@ -240,7 +240,8 @@ impl Models {
         if self.specs.is_empty() {
             let name = names.first().unwrap_or(&"NAME");
             return Err(format!(
-                "no model is configured; add [models.{name:.64}] with wire, url and model to crane.toml"
+                "no model is configured; add [models.{name:.64}] with wire, url and model to crane.toml. The wire is \
+                 the provider's kind of API, such as \"openai\" or \"anthropic\""
             ));
         }
         if names.is_empty() {

@@ -72,7 +72,6 @@ pub fn choices(divergence: &Divergence) -> Vec<(&'static str, &'static str)> {
     let has_call = divergence.call.is_some();
     let keep = has_call && divergence.may_keep;
     let repeat = match has_call {
-        true if keep => "make the new call as well, so that the effect happens again",
         true => "make the new call as well, which may repeat an effect",
         false if divergence.recorded.is_empty() => "run the current code anyway",
         false => "let the code end without the recorded calls",

@@ -110,7 +110,8 @@ export class Watch {
       this.#warn(
         call,
         `made a change that is lost when the run resumes: ${reason}; ` +
-          `return the new value, or list that path in the step's \`ignore\` if no later code needs it`,
+          `list that path in the step's \`ignore\` if no later code needs it. Otherwise return plain data from the ` +
+          'step, and make the change in the workflow',
       )
     }
     if (!changes.length) return undefined

@@ -242,7 +242,7 @@ function choices({ divergence }: OpenWait): Record<string, string> {
     ? { fail, repeat: 'to make the new call, once you know that the earlier one had no effect' }
     : {
         keep: 'to use the recorded result',
-        repeat: 'to make the new call as well, so that the effect happens again',
+        repeat: 'to make the new call as well, which may repeat an effect',
         fail,
       }
 }

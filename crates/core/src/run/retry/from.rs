@@ -163,8 +163,10 @@ impl Run {
         let mut warning = None;
         let redoing = decided.unwrap_or_else(|problem| {
             let message = format!(
-                "the parent's retry did not redo the steps named in \"from\" (--from) in this run, since {problem}. If \
-                 they must run again, use `crane runs fork` on this run with --from"
+                "the parent's retry did not redo the steps named in \"from\" (--from) in this child run, since \
+                 {problem}. If they must run again, deal with that first. Then repeat them in a copy of this run: \
+                 `crane runs fork {} --from STEP`",
+                self.id
             );
             let given = [Warning::new(WarningKind::Misuse, &message)];
             warning = self.warnings_in_any_phase(StepIndex(0), &given, None);

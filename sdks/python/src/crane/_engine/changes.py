@@ -103,7 +103,8 @@ class Watch:
             self._warn(
                 call,
                 f"made a change that is lost when the run resumes: {reason}; "
-                "return the new value, or list that path in the step's `ignore` if no later code needs it",
+                "list that path in the step's `ignore` if no later code needs it. Otherwise return plain data from the "
+                "step, and make the change in the workflow",
             )
         changes = comparison.changes
         # The counts of a framework's usage only add up.

@@ -275,7 +275,7 @@ def _choices(wait: _Wait) -> dict[str, str]:
     if divergence.get("may_keep", True):
         return {
             "keep": "to use the recorded result",
-            "repeat": "to make the new call as well, so that the effect happens again",
+            "repeat": "to make the new call as well, which may repeat an effect",
             **fail,
         }
     return {**fail, "repeat": "to make the new call, once you know that the earlier one had no effect"}

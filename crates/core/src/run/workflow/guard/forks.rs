@@ -30,6 +30,7 @@ impl Run {
         requests: &[Option<Request>],
     ) -> Option<Divergence> {
         let record = self.record(workflow)?;
+        let source = self.forked_from()?;
         let mut left_behind = self.calls_left_behind(workflow)?;
         let known: HashSet<Arc<str>> = left_behind.iter().map(|call| call.id.clone()).collect();
         let made: HashSet<&str> = requests.iter().flatten().map(|new| &*new.id).collect();
@@ -68,12 +69,12 @@ impl Run {
                 let earlier = &equal.unwrap_or(alike).step;
                 let how = match equal.is_some() {
                     true => "made an equal call, whose result the fork did not keep",
-                    false if new.map.is_some() => "made a map with other items or another name",
+                    false if new.map.is_some() => "called `ctx.map` with other items, or with another workflow or name",
                     false => "called it with another input",
                 };
                 let reason = format!(
                     "this fork tried a new call of {target}, but the run that was forked {how}. A step that must not \
-                     run twice already completed inside its call {earlier}; `crane runs show` on that run lists the \
+                     run twice already completed inside its call {earlier}; `crane runs show {source}` lists the \
                      steps. Answer \"repeat\" if that step may run again, or \"fail\" to fail the workflow"
                 );
                 new.held_without(Unmet::Missed(waiver), reason.into(), Vec::new())
