@@ -98,7 +98,7 @@ impl Pair<'_> {
             // The source of a fork was still on its way to its payment.
             || top != other_top && older.started >= accepted(fork)
             || is_inside && self.has_lapsed()
-            || self.is_hedged && (self.follows_result() || self.is_one_batch() || self.follows_question())
+            || self.is_hedged && (self.follows_result() || self.is_one_batch() || self.follows_unbegun())
             || top == other_top && first.of.run != self.second.of.run && outruns_stop(of_earlier_try)
     }
 
@@ -120,21 +120,20 @@ impl Pair<'_> {
         made(self.first) == made(self.second)
     }
 
-    /// Whether one call was made while the other still waited for its approval. A call that has not begun counts for no
-    /// rule, and a person has then approved each of the two.
-    fn follows_question(&self) -> bool {
+    /// Whether one call was made while the other still waited to begin, as for its approval or for a slot. A call that has
+    /// not begun counts for no rule.
+    fn follows_unbegun(&self) -> bool {
         let mut both = [self.first, self.second];
         both.sort_by_key(|it| made(it));
         let (Some((run, since)), Some((other_run, until))) = (made(both[0]), made(both[1])) else {
             return false;
         };
-        let has_only_asked = |journal: &journal::Journal| {
+        let has_only_waited = |journal: &journal::Journal| {
             let entries = journal.of_step(journal.run.find(&both[0].of.step)?);
-            let between = entries.filter(|it| (since..=until).contains(&it.at));
-            let names = Vec::from_iter(between.map(|it| it.record.event.name()));
-            Some(names.contains(&"approval_asked") && !names.contains(&"step_started"))
+            let mut between = entries.filter(|it| (since..=until).contains(&it.at));
+            Some(!between.any(|it| matches!(it.record.event, Event::StepStarted { .. })))
         };
-        run == other_run && journal::look(run, has_only_asked) == Some(true)
+        run == other_run && journal::look(run, has_only_waited) == Some(true)
     }
 
     /// Whether the first call had completed when the second was made, which makes that a call of its own.
