@@ -274,10 +274,14 @@ fn names_undone_steps_and_the_effects_behind_them() {
   - {id: pay, tool: fail, input: {kind: permanent}, depends_on: [mail]}
 ",
         );
-        assert_notes(&home.crane("run p.yaml"), 1, "change their input: mail\n");
+        assert_notes(
+            &home.crane("run p.yaml"),
+            1,
+            "change their input: mail. Check",
+        );
         let shown = home.crane("runs show last");
         assert!(shown.stdout.contains("undone     book\n"), "{shown:?}");
-        assert_notes(&shown, 0, "change their input: mail\n");
+        assert_notes(&shown, 0, "change their input: mail. Check");
     });
 }
 

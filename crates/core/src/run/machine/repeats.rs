@@ -142,19 +142,15 @@ impl Run {
         (maps.of_source()).filter(move |(_, it)| Some(it.about.record) == record)
     }
 
-    /// In a fork: the inner workflows that this workflow's function called in the source run, and that the fork has
+    /// In a fork: its source, and the inner workflows that this workflow's function called there and that the fork has
     /// neither reused nor called again.
     pub(in crate::run) fn calls_left_behind(
         &self,
         workflow: StepIndex,
-    ) -> Option<Vec<&RecordedCall>> {
-        let calls = self.left_by_source(workflow)?;
-        let record = self.record(workflow)?;
-        Some(Vec::from_iter(
-            calls
-                .iter()
-                .filter(|call| !record.ids.contains_key(&call.id)),
-        ))
+    ) -> Option<(RunId, Vec<&RecordedCall>)> {
+        let (calls, record) = (self.left_by_source(workflow)?, self.record(workflow)?);
+        let left = (calls.iter()).filter(|call| !record.ids.contains_key(&call.id));
+        Some((self.forked_from()?, left.collect()))
     }
 
     /// The warnings about the calls and undos in doubt that a retry or a restart passes. The user already knows about

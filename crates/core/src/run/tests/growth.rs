@@ -373,7 +373,7 @@ fn a_step_of_unknown_outcome_in_a_loop_is_named_by_its_address() {
     });
     let (_, answers) = bench.try_turn([Input::Retry(Box::default())]);
     let message = answers[0].clone().unwrap_err().to_string();
-    assert!(message.contains("named: pay.1."), "{message}");
+    assert!(message.contains("unknown: pay.1."), "{message}");
     let options = RetryOptions {
         assume: [("pay.1".to_owned(), Json::from_trusted("2"))].into(),
         ..RetryOptions::default()

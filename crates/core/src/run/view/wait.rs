@@ -37,7 +37,8 @@ pub struct WaitView<'a> {
 
 /// The wait of a step, whose kind [`Run::open_waits`] gives; `None` for a step that does not wait.
 pub fn wait_view(run: &Run, step: StepIndex, kind: WaitKind) -> Option<WaitView<'_>> {
-    let (schema, state) = (run.wait(step)?.schema.as_ref(), run.step(step)?);
+    let (wait, state) = (run.wait(step)?, run.step(step)?);
+    let schema = run.answers_to_hold(step).or(wait.schema.as_ref());
     let call = run.call_for_lists(step).map(Box::new);
     Some(WaitView {
         run_id: run.id,

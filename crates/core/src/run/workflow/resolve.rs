@@ -17,20 +17,20 @@ use crate::run::state::workflows::Stage;
 use crate::run::{Hold, Phase, Rejected, Run, Signal, SignalKind, SignalTo, Turn};
 use crate::tool::ToolError;
 
-/// The question of a held function that has a recorded result to keep.
-static KEEP_REPEAT_OR_FAIL: LazyLock<Wait> = LazyLock::new(|| choice(&["keep", "repeat", "fail"]));
-/// The question of a held function that has no such result.
-static REPEAT_OR_FAIL: LazyLock<Wait> = LazyLock::new(|| choice(&["repeat", "fail"]));
-/// The question of a held function that has raised an error.
-static ONLY_FAIL: LazyLock<Wait> = LazyLock::new(|| choice(&["fail"]));
+/// The question that a held function appears to ask.
+static DECISION: LazyLock<Wait> = LazyLock::new(|| Wait {
+    on: WaitFor::Answer(Template::nothing()),
+    schema: Some(one_of(&["keep", "repeat", "fail"])),
+    default: None,
+    approvers: None,
+});
+/// The answers for a held function without a recorded result to keep.
+static REPEAT_OR_FAIL: LazyLock<Value> = LazyLock::new(|| one_of(&["repeat", "fail"]));
+/// The answers for a held function that has raised an error.
+static ONLY_FAIL: LazyLock<Value> = LazyLock::new(|| one_of(&["fail"]));
 
-fn choice(answers: &[&str]) -> Wait {
-    Wait {
-        on: WaitFor::Answer(Template::nothing()),
-        schema: Some(json!({ "type": "string", "enum": answers })),
-        default: None,
-        approvers: None,
-    }
+fn one_of(answers: &[&str]) -> Value {
+    json!({ "type": "string", "enum": answers })
 }
 
 /// Parses an answer. Returns `Some(None)` for `fail`, and `None` for anything but the three known words.
@@ -44,13 +44,19 @@ fn read(answer: &Value) -> Option<Option<Resolution>> {
 }
 
 impl Run {
-    /// The question to show if this step is a function. While that is held, it offers only the answers that fit.
+    /// The question against which answers are checked if this step is a function. It is the same for every hold, so
+    /// that [`Run::check_answer`] can say why one of the three words does not fit.
     pub(in crate::run) fn wait_of_code(&self, step: StepIndex) -> Option<&Wait> {
-        self.is_code(step).then(|| match self.divergence(step) {
-            Some(divergence) if divergence.error.is_some() => &*ONLY_FAIL,
-            Some(divergence) if !divergence.may_keep => &*REPEAT_OR_FAIL,
-            Some(_) | None => &*KEEP_REPEAT_OR_FAIL,
-        })
+        self.is_code(step).then(|| &*DECISION)
+    }
+
+    /// The schema of the answers that this step's hold takes, if it is a held function.
+    pub(in crate::run) fn answers_to_hold(&self, step: StepIndex) -> Option<&Value> {
+        match self.divergence(step)? {
+            divergence if divergence.error.is_some() => Some(&ONLY_FAIL),
+            divergence if !divergence.may_keep => Some(&REPEAT_OR_FAIL),
+            _ => DECISION.schema.as_ref(),
+        }
     }
 
     /// Refuses an answer that a held function or call cannot follow.

@@ -266,8 +266,9 @@ fn an_unknown_outcome_holds_every_new_call_of_its_target() {
 }
 
 fn offered_answers(flow: &Flow) -> Value {
-    let wait = flow.bench.run.wait(flow.bench.index("order:code"));
-    wait.unwrap().schema.as_ref().unwrap()["enum"].clone()
+    let (run, code) = (&flow.bench.run, flow.bench.index("order:code"));
+    let view = crate::run::view::wait_view(run, code, crate::event::WaitKind::Diverged);
+    json!(view)["schema"]["enum"].clone()
 }
 
 #[test]

@@ -30,8 +30,7 @@ impl Run {
         requests: &[Option<Request>],
     ) -> Option<Divergence> {
         let record = self.record(workflow)?;
-        let source = self.forked_from()?;
-        let mut left_behind = self.calls_left_behind(workflow)?;
+        let (source, mut left_behind) = self.calls_left_behind(workflow)?;
         let known: HashSet<Arc<str>> = left_behind.iter().map(|call| call.id.clone()).collect();
         let made: HashSet<&str> = requests.iter().flatten().map(|new| &*new.id).collect();
         // A call of the source that this entry makes unchanged is accounted for, and no other call stands for it.
