@@ -180,7 +180,7 @@ describe('a change gives a warning', { concurrency: true }, () => {
     })
     assert.deepEqual(result, { own: {}, item: { cents: 1 } })
     assert.deepEqual(
-      warnings.map((one) => /^unrecorded_change: .*lack: args\[0\]\.(\w+)/.exec(one)?.[1]),
+      warnings.map((one) => /^unrecorded_change: .*lost when the run resumes: args\[0\]\.(\w+)/.exec(one)?.[1]),
       ['apiKey', 'onDone', 'item'],
     )
   })

@@ -88,7 +88,7 @@ describe('the state', options, () => {
       const old = ctx.state({ at: new Date(0), count: -1, file }, schema)
       ctx.setState({ ...old, count: old.count + old.at.getTime() })
     }
-    assert.match((await watch(bump)).join('\n'), /^\ndropped_fields: .* without state\.seen, state\.id, .*$/)
+    assert.match((await watch(bump)).join('\n'), /^\ndropped_fields: the turn erased state\.seen, state\.id, .*$/)
     assert.deepEqual(await watch(bump), [null])
     assert.deepEqual((await thread.get()).state, { at: new Date(5).toISOString(), count: 10, file })
     assert.deepEqual((await thread.get(schema)).state?.at, new Date(5))
