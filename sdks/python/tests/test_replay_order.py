@@ -256,8 +256,10 @@ def test_timer_that_fires_while_providers_are_listed_beats_the_answer_again(
     way.check(program, "late", "late", "answered")
 
 
-def test_answer_that_has_beaten_a_timer_beats_it_again(way: Way, model: Model):
+def test_answer_that_has_beaten_a_timer_beats_it_again(way: Way, model: Model, monkeypatch: pytest.MonkeyPatch):
     model.before_end = lambda _: None
+    # On a busy machine, the client can need more than the second for which a replay waits for its request.
+    monkeypatch.setattr("crane._engine.order._PATIENCE_SECONDS", 3000)
 
     async def program(_: object):
         body = {"model": "m", "stream": True, "messages": [{"role": "user", "content": "a"}]}

@@ -86,8 +86,10 @@ def test_an_ended_doubt_is_shown_with_one_command(node, declared):
         node.api("DELETE", f"/runs/{run}")
     node.until(run, "cancelled" if declared else "failed")
     advice = node.crane("runs", "show", run).stderr
-    # A command in backticks is only mentioned, not offered.
-    assert re.findall(r"(?<!`)crane runs (\S+)", advice) == ["answer", "answer", "retry"] and "look" not in advice
+    # The warning about the undo that is kept back points to the same command.
+    pointer = ["answer`"] if declared else []
+    assert sorted(re.findall(r"crane runs (\S+)", advice)) == ["answer", "answer", *pointer, "retry"]
+    assert "look" not in advice
 
     assert "--assume" in node.crane("runs", "answer", run, code=2).stderr
     assert "--assume" in node.crane("runs", "answer", run, "--data", "7", code=1).stderr
