@@ -256,10 +256,19 @@ def test_timer_that_fires_while_providers_are_listed_beats_the_answer_again(
     way.check(program, "late", "late", "answered")
 
 
-def test_answer_that_has_beaten_a_timer_beats_it_again(way: Way, model: Model, monkeypatch: pytest.MonkeyPatch):
+@pytest.mark.parametrize("listing_seconds", [0, 1.5])
+def test_answer_that_has_beaten_a_timer_beats_it_again(
+    way: Way, model: Model, monkeypatch: pytest.MonkeyPatch, listing_seconds: float
+):
     model.before_end = lambda _: None
-    # On a busy machine, the client can need more than the second for which a replay waits for its request.
-    monkeypatch.setattr("crane._engine.order._PATIENCE_SECONDS", 3000)
+    listed = providers.listed
+
+    async def slowly(*args: Any) -> Any:
+        # In the replay, this may take longer than it would wait for a request that its code no longer makes.
+        await asyncio.to_thread(time.sleep, listing_seconds if effects else 0)
+        return await listed(*args)
+
+    monkeypatch.setattr(providers, "listed", slowly)
 
     async def program(_: object):
         body = {"model": "m", "stream": True, "messages": [{"role": "user", "content": "a"}]}

@@ -172,6 +172,8 @@ class Order:
         head = self._noted[0] if self._noted else None
         is_present = head is not None and (head.name, head.number) in self._waiting
         progress = (progress, head and (head.name, head.number))
+        # A request that waits for the list of providers is on its way, too.
+        is_asking = is_asking or self.unrouted > 0
         if not head or not (is_holding or self.has_due) or progress != self._progress or (is_asking and not is_present):
             self._progress, self._stalled_since = progress, now
             return False
