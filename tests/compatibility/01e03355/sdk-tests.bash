@@ -9,6 +9,7 @@ short_form() {
 
 broad_form() {
     let_the_bank_find_the_payment
+    wait_for_the_own_look_up
     prepare
     python_tests python/tests/test_{administration,agents,applications,approvals,chat_passes,client,functions}.py \
         python/tests/test_{look_ups,reconciling,safeguards,schedules,scores,signals,sqlite_transactions,step_tools}.py \
@@ -31,4 +32,10 @@ prepare() {
 let_the_bank_find_the_payment() {
     sed -i "/keeps the undos of a cancelled run back/,/client.undo/ s/await client.undo/claim.find = () => ({ id: 'found' }); &/" \
         typescript/test/reconcile.test.ts
+}
+
+# Look-ups go on after a run has ended, so those of an earlier test reach the bank of the next one.
+wait_for_the_own_look_up() {
+    sed -i 's/eventually(lambda: office.bank.looks)/eventually(lambda: set(office.bank.looks) \& set(office.bank.paid))/' \
+        python/tests/test_reconciling.py
 }
