@@ -80,13 +80,23 @@ def set_clock(postgres: Postgres, now: float) -> dict[str, str]:
     return postgres.variables
 
 
+def with_new_runs_by_id(values: list[Any]) -> list[Any]:
+    """Schedules that are due together start their runs in any order, so two nodes may list those differently."""
+
+    def is_new_run(value: Any) -> bool:
+        return isinstance(value, dict) and "run_id" in value and value.get("created_at") == "later"
+
+    new_runs = iter(sorted(filter(is_new_run, values), key=lambda run: run["run_id"]))
+    return [next(new_runs) if is_new_run(value) else value for value in values]
+
+
 def without_times(answer: Any, since: str, hidden: list[str]) -> Any:
     """Hides some members, and when each of two nodes has done what was due at its start."""
     if isinstance(answer, dict):
         return {name: without_times(value, since, hidden) for name, value in answer.items() if name not in hidden}
     if isinstance(answer, list):
         steady = [value for value in answer if not (isinstance(value, dict) and value.get("run_id") in LOOKED_UP)]
-        return [without_times(value, since, hidden) for value in steady]
+        return with_new_runs_by_id([without_times(value, since, hidden) for value in steady])
     is_time = isinstance(answer, str) and answer.endswith("Z") and answer[10:11] == "T"
     return "later" if is_time and answer >= since else answer
 
