@@ -32,8 +32,11 @@ def test_repeats_no_request_and_uses_new_prompt_in_next(lab: Lab, flow: str):
     sent = [json.dumps(request.body) for request in ticket.account.requests]
     # Anthropic's runner sends its prompt only once, and leaves it with the provider.
     has_prompt = "thread" not in ticket.account.requests[-1].body
+    # Claude refuses reasoning from before the edit, at no cost, so the node asks again without it.
+    reasoning = [True, False] if flow == "claude_agent.desk" else [False]
+    assert ['"type": "thinking"' in body for body in sent[made:]] == reasoning, sent[-1]
     for words in EDIT.values():
-        assert [words in body for body in sent] == [False] * made + [has_prompt], sent[-1]
+        assert [words in body for body in sent] == [False] * made + [has_prompt] * len(reasoning), sent[-1]
     # The points of the test are requests outside of steps.
     assert {one["kind"] for one in ticket.get()["warnings"]} - {"unrecorded_io"} == {"changed_prompt"}
 
