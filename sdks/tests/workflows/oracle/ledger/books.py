@@ -60,6 +60,8 @@ class Account:
     """The calls that have asked to pay, in the order of their first requests, each with its function."""
     unsettled: set[str] = field(default_factory=set[str])
     """Those of them that are running or may hide an effect."""
+    to_repeat: set[str] = field(default_factory=set[str])
+    """Those of them for which a person has answered `repeat`, and which have not asked to pay since."""
     last_event: str = ""
     """The latest event of the program since the latest payment."""
 
@@ -113,6 +115,10 @@ class Books:
         if payment.reference:
             self._unseen.pop(payment.call, None)
         account.calls[payment.call] = payment.function
+        # A dropped call is not repeated itself: the equal call that has joined it is made in its place.
+        replaced = {call for call in account.to_repeat if account.calls.get(call) == payment.function}
+        account.to_repeat -= replaced
+        account.unsettled -= replaced
         account.unsettled.add(payment.call)
         is_lost = account.requests <= step["unheard"] + step["lost"]
         if payment.safeguard == "reference":
@@ -194,6 +200,10 @@ class Books:
     def excuse(self, excuse: Excuse) -> None:
         """Allows one later payment."""
         self._excuses.append(excuse)
+
+    def order_repeat(self, claim: str, call: str) -> None:
+        """A person answers `repeat` for a call in doubt. It stays unsettled while its next attempt is to come."""
+        self.account(claim).to_repeat.add(call)
 
     def write_off(self, payment: Payment, reason: Reason) -> None:
         """A person has Crane go on as if a payment had not been made."""

@@ -97,7 +97,9 @@ class Operator:
         path = f"/steps/{quote(step, safe='')}/answer"
         if self._send("answers to doubts", run, path, body, about=f"{outcome} {claim}") is not None:
             return
-        if outcome != "repeat":
+        if outcome == "repeat":
+            self._books.order_repeat(claim, name)
+        else:
             self._books.settle(claim, name)
         if outcome == "assume" and not paid:
             self._books.allow_refund(claim)

@@ -127,6 +127,17 @@ def test_call_beside_running_one_needs_warning():
     assert unexcused(pay(books, B)) == [B]
 
 
+def test_call_that_is_to_be_repeated_runs_until_an_equal_one_takes_its_place():
+    for in_its_place, faults in [([B], []), ([], [C])]:
+        books = pay(Books(), A)
+        books.order_repeat(CLAIM, A)
+        for call in in_its_place:
+            books.excuse(Excuse(Reason.REPEAT_ANSWERED, CLAIM))
+            pay(books, call).settle(CLAIM, call)
+        books.step_called_again(FUNCTION, CLAIM, number=3, kept=1)
+        assert unexcused(pay(books, C)) == faults
+
+
 @pytest.mark.parametrize(
     ("safeguard", "kept", "faults"), [("once", 0, [ELSEWHERE]), ("once", 1, []), ("reference", 0, [])]
 )
