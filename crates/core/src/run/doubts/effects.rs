@@ -66,6 +66,18 @@ impl Run {
         failed.filter(|step| self.may_have_had_effect(*step))
     }
 
+    /// Whether a retry has reset a call that [may have had its effect](Self::may_have_had_effect), and no attempt has
+    /// begun since. Its step shows nothing of that any more, yet nobody has settled the attempt that raised.
+    pub(in crate::run) fn has_raised_before_retry(&self, step: StepIndex) -> bool {
+        self.facts.calls.doubts.raised.get(&step) == Some(&self.last_attempt(step))
+            && self.step(step).is_some_and(|state| state.input.is_none())
+            && matches!(
+                self.effect_state(step),
+                EffectState::NotBegun | EffectState::NotDone
+            )
+            && self.late_settlement(step).is_none()
+    }
+
     /// Warns if an at-most-once call completes after the workflow's function has stopped waiting for it or has
     /// returned. The effect has then happened without the workflow knowing.
     pub(in crate::run) fn notice_abandoned(&self, step: StepIndex) {

@@ -46,7 +46,7 @@ impl Run {
     #[doc(hidden)]
     pub fn ended_doubts(&self) -> BTreeSet<StepIndex> {
         let calls = &self.facts.calls;
-        let steps = calls.unanswered.union(&calls.doubts.raised).copied();
+        let steps = (calls.unanswered.iter().chain(calls.doubts.raised.keys())).copied();
         (steps.chain(self.contradicted_calls()))
             .filter(|step| self.has_ended_in_doubt(*step))
             .collect()
@@ -196,6 +196,7 @@ fn cannot_repeat(name: &str) -> String {
 pub(in crate::run) fn track_failure(run: &mut Run, step: StepIndex) {
     if run.effect_state(step) == EffectState::InDoubt(Doubted::Raised) && run.can_end_in_doubt(step)
     {
-        run.facts.calls.doubts.raised.insert(step);
+        let attempt = run.last_attempt(step);
+        run.facts.calls.doubts.raised.insert(step, attempt);
     }
 }

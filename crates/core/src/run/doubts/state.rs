@@ -97,8 +97,8 @@ pub(in crate::run) struct Doubts {
     pub(super) look_up_bytes: usize,
     /// The attempts that were settled as having had no effect. A late result may contradict that.
     pub(super) without_effect: BTreeSet<(StepIndex, Attempt)>,
-    /// The calls that have ever failed with an error that may hide an effect.
-    pub(super) raised: BTreeSet<StepIndex>,
+    /// The calls that have ever failed with an error that may hide an effect, each with the last attempt that did.
+    pub(super) raised: BTreeMap<StepIndex, Attempt>,
     /// What has become known about attempts after they had ended in doubt.
     pub(super) aftermaths: Aftermaths,
     /// The attempts whose look-ups go on after the end of the run.
@@ -121,7 +121,7 @@ impl Unused for Doubts {
             result_schemas: BTreeMap::new(),
             look_up_bytes: 0,
             without_effect: BTreeSet::new(),
-            raised: BTreeSet::new(),
+            raised: BTreeMap::new(),
             aftermaths: BTreeMap::new(),
             outliving: BTreeSet::new(),
             reconciling_children: BTreeSet::new(),

@@ -23,7 +23,7 @@ use crate::plan::Step;
 use crate::run::effects::{Payments, name_of_failures};
 use crate::run::graph::names::without_numbers;
 use crate::run::state::maps::MapId;
-use crate::run::{Earlier, EffectState, Occasion, Ruling, Run, StepStatus, may_begin};
+use crate::run::{Doubted, Earlier, EffectState, Occasion, Ruling, Run, StepStatus, may_begin};
 
 /// An at-most-once call that stands, and whose result a fork may not take.
 #[doc(hidden)]
@@ -241,7 +241,11 @@ impl Run {
                 continue;
             };
             let kept_child = || Some(self.kept(step)?.child?.0);
-            let earlier = self.as_earlier(step);
+            let mut earlier = self.as_earlier(step);
+            // A retry's leave to repeat a call holds for its own run, and not for a fork.
+            if self.has_raised_before_retry(step) {
+                earlier.state = EffectState::InDoubt(Doubted::Raised);
+            }
             if self.is_map(step) {
                 let mut choice = self.choice(step, &selection, trail.items);
                 choice.keeps_failures &= !self.may_be_tried_again(step);

@@ -1,7 +1,9 @@
 //! Calls that have ended in doubt: what settles them, and what follows for undos, retries and guards.
 
 use super::*;
-use crate::run::{Control, DoubtRecord, EffectState, LateFinding, LookUpReport};
+use crate::run::{
+    Control, DoubtRecord, Doubted, EffectState, LateFinding, LookUpReport, Reuse, Trail,
+};
 
 const REFUND: &str = "order.pay.1:undo";
 const RELEASE: &str = "order.book.1:undo";
@@ -190,6 +192,34 @@ fn a_call_that_a_retry_was_to_repeat_and_has_not_is_still_in_doubt() {
             assert_eq!(flow.bench.run.unknown_outcomes().count(), 1);
             flow.settle_late(PAY, data);
             assert_eq!(flow.undo_all(), undos);
+        }
+    }
+}
+
+#[test]
+fn a_fork_knows_of_an_error_whose_call_a_retry_has_not_made_again() {
+    let standing = |flow: &Flow| {
+        let run = &flow.bench.run;
+        let (calls, _) = run.standing_calls(&Trail::new(run.id, &[]), &Reuse::default());
+        Vec::from_iter(calls.iter().map(|it| (it.at.step.to_string(), it.state)))
+    };
+    let in_doubt = [(PAY.to_owned(), EffectState::InDoubt(Doubted::Raised))];
+    let ends: [fn(&mut Flow); 4] = [
+        |_| {},
+        Flow::raise,
+        Flow::cancel_all,
+        |flow| _ = flow.say(json!({"end": {}})),
+    ];
+    for end in ends {
+        for is_settled in [false, true] {
+            let mut flow = failed_by("transient");
+            if is_settled {
+                flow.settle_late(PAY, fail());
+            }
+            flow.turn([retry(json!({}))]);
+            end(&mut flow);
+            flow.bench.run = flow.bench.replayed();
+            assert_eq!(standing(&flow), in_doubt[..usize::from(!is_settled)]);
         }
     }
 }
