@@ -108,7 +108,8 @@ def described(value: Any) -> Any:
     if isinstance(value, list | tuple):
         return name, [described(one) for one in cast(Any, value)]
     if isinstance(value, dt.datetime):
-        return name, value.isoformat(), getattr(value.tzinfo, "key", None)
+        # With a zone, the offset shows all that `fold` does. Without one, `fold` decides in whichever zone is meant.
+        return name, value.isoformat(), value.fold if value.tzinfo is None else getattr(value.tzinfo, "key", None)
     # JSON has one kind of number.
     return repr(float(value) + 0.0) if type(value) in (int, float) else (name, repr(value))
 
@@ -127,6 +128,7 @@ def described(value: Any) -> Any:
 @example(case=("floats", [math.inf]))
 @example(case=("entries", [Withdrawal(5)]))
 @example(case=("time", dt.datetime(2027, 3, 27, 9)))
+@example(case=("time", dt.datetime(2027, 10, 31, 2, 30, fold=1)))
 @example(case=("untyped", [(1, 2)]))
 @example(case=("wider", {"all": [1, Decimal("1.50")]}))
 def test_a_value_arrives_as_it_was_or_warns(client: crane.sync.Client, path: str, case: tuple[str, Any]) -> None:
