@@ -15,7 +15,8 @@ worker = crane.Worker(
     name=settings["flow"],
     slots=settings["slots"],
     workflow_slots=settings["workflow_slots"],
-    version=settings.get("version"),
+    # The workers of the release 40949179 have no version.
+    **({"version": settings["version"]} if "version" in settings else {}),
 )
 _journal = os.open("journal", os.O_WRONLY | os.O_APPEND)
 
