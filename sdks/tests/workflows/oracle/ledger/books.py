@@ -62,6 +62,8 @@ class Account:
     """Those of them that are running or may hide an effect."""
     to_repeat: set[str] = field(default_factory=set[str])
     """Those of them for which a person has answered `repeat`, and which have not asked to pay since."""
+    reset: set[str] = field(default_factory=set[str])
+    """Those of them that a retry has started over while no payment of theirs stood, and that have not asked since."""
     last_event: str = ""
     """The latest event of the program since the latest payment."""
 
@@ -115,7 +117,8 @@ class Books:
         if payment.reference:
             self._unseen.pop(payment.call, None)
         account.calls[payment.call] = payment.function
-        # A dropped call is not repeated itself: the equal call that has joined it is made in its place.
+        account.reset.discard(payment.call)
+        # The books do not see drops, so any equal call counts as the repeat that a person has ordered.
         replaced = {call for call in account.to_repeat if account.calls.get(call) == payment.function}
         account.to_repeat -= replaced
         account.unsettled -= replaced
@@ -166,7 +169,7 @@ class Books:
     def step_called_again(self, function: str, claim: str, number: int, kept: int) -> None:
         """A function makes its `number`th equal call, and has `kept` so many, which it has not dropped or seen fail."""
         account = self.account(claim)
-        begun = {call for call, caller in account.calls.items() if caller == function}
+        begun = {call for call, caller in account.calls.items() if caller == function} - account.reset
         # A replay makes a call again that has begun long ago.
         if len(begun) < number and not begun & account.unsettled and self._wants_more(function, claim, kept):
             self.excuse(Excuse(Reason.KEPT, claim, by=function))
@@ -204,6 +207,13 @@ class Books:
     def order_repeat(self, claim: str, call: str) -> None:
         """A person answers `repeat` for a call in doubt. It stays unsettled while its next attempt is to come."""
         self.account(claim).to_repeat.add(call)
+
+    def start_over(self, claim: str, call: str) -> None:
+        """A retry has reset an unsettled call. It does not stand in the way of equal calls until it asks again."""
+        account = self.account(claim)
+        account.unsettled.discard(call)
+        if all(payment.call != call for payment in account.standing):
+            account.reset.add(call)
 
     def write_off(self, payment: Payment, reason: Reason) -> None:
         """A person has Crane go on as if a payment had not been made."""

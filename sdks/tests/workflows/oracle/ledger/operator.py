@@ -122,6 +122,10 @@ class Operator:
                 self._books.write_off(payment, Reason.RETRY_NAMED)
         elif refused is not None:
             return
+        for claim, account in self._books.accounts.items():
+            for call in [call for call in account.unsettled if call.startswith(f"{run}/")]:
+                if call_of(self._stage, *call.split("/", 1))["status"] in ("pending", "running"):
+                    self._books.start_over(claim, call)
         for payment in self._books.acknowledged():
             if payment.safeguard == "reference":
                 self._books.excuse(Excuse(Reason.RETRIED, payment.claim))

@@ -127,6 +127,26 @@ def test_call_beside_running_one_needs_warning():
     assert unexcused(pay(books, B)) == [B]
 
 
+def test_call_that_a_retry_has_reset_does_not_hold_up_kept_ones():
+    for is_reset, faults in [(True, []), (False, [C])]:
+        books = pay(Books(), A, B)
+        books.settle(CLAIM, B)
+        if is_reset:
+            books.start_over(CLAIM, A)
+        books.step_called_again(FUNCTION, CLAIM, number=3, kept=1)
+        assert unexcused(pay(books, C), warned(B)) == faults
+
+
+def test_reset_call_is_new_only_if_it_has_not_paid():
+    for unheard, faults in [(2, []), (0, [B])]:
+        books = pay(Books(), A)
+        books.settle(CLAIM, A)
+        books.request(payment(unheard=unheard), Payment(CLAIM, B, "once", B))
+        books.start_over(CLAIM, B)
+        books.step_called_again(FUNCTION, CLAIM, number=2, kept=1)
+        assert unexcused(pay(books, B), *[warned(B)] * (not unheard)) == faults
+
+
 def test_call_that_is_to_be_repeated_runs_until_an_equal_one_takes_its_place():
     for in_its_place, faults in [([B], []), ([], [C])]:
         books = pay(Books(), A)
