@@ -111,16 +111,18 @@ def test_sending_an_event_again_asks_for_the_call_of_its_handler(browser: Browse
 
 
 @pytest.mark.long
-def test_a_user_of_one_tenant_is_asked_too(browser: Browser, office: Office) -> None:
+def test_a_user_of_one_tenant_cannot_retry_and_is_asked_before_a_new_run(browser: Browser, office: Office) -> None:
     run = failed(office, "books", customer="acme")
     browser.open(office.page(f"runs/{run}", "acme"))
     browser.click("button", "Retry unfinished steps")
-    see_the_call(browser, office, "books")
-    confirm(browser, office, "books")
-    office.until(run, "failed")
+    browser.see("#notice", "careless.pay_once.1 is in doubt")
+    browser.see("#notice", "ask an operator")
+    assert not browser.has("dialog")
+    assert (office.api("GET", f"/runs/{run}")["status"], len(office.payments("books"))) == ("failed", 1)
     browser.click("a", "Run again")
     browser.click("button", "Start run")
-    see_the_call(browser, office, "books", 2)
+    see_the_call(browser, office, "books")
+    confirm(browser, office, "books")
 
 
 @pytest.mark.long
