@@ -118,6 +118,25 @@ describe('a timer of the language', options, () => {
     assert.deepEqual(seen, ['quote AbortError'])
   })
 
+  it('does not keep its function in memory once it is cleared', async () => {
+    const full = new Worker({ workflowSlots: 1, log() {} })
+    const cleared = full.workflow('cleared', {
+      async run(_, ctx) {
+        clearTimeout(setTimeout(() => {}, 60_000))
+        clearInterval(setInterval(() => {}, 60_000))
+        const stop = new AbortController()
+        const late = caught(sleep(60_000, 'timer', stop))
+        stop.abort()
+        await late
+        await ctx.signal('never')
+      },
+    })
+    await node.attach(full)
+    const handle = await cleared.start()
+    for await (const { type } of client.events(handle)) if (type.includes('suspended')) break
+    assert.deepEqual(await warningsOf(client, handle), [])
+  })
+
   it('keeps its function in memory beyond the usual time, and a cancelled wait stays cancelled', async () => {
     const handle = await start(async (ctx) => {
       const { name } = await caught(ctx.signal('accepted', { signal: AbortSignal.timeout(5_500) }))

@@ -57,8 +57,9 @@ class Timer implements Arrival {
   }
 
   isCancelled(): boolean {
-    // Every way of clearing a timer removes its callback, also after its time.
-    return (this.handle as { _onTimeout?: unknown })._onTimeout === null
+    // Every way of clearing a timer removes its callback, also after its time. Node leaves null or undefined.
+    const handle = Object(this.handle)
+    return '_onTimeout' in handle && !handle._onTimeout
   }
 
   abandon(): void {
