@@ -2,6 +2,7 @@
 
 import json
 import uuid
+from contextlib import nullcontext
 from typing import Any
 
 import pytest
@@ -29,10 +30,13 @@ class Cases:
     def evaluate(self, *options: str, **settings: Any) -> dict[str, tuple[str, bool]]:
         """Returns the outcome of each flow, and whether it has asked the provider. The real workers still serve."""
         asked = {flow: len(ticket.account.requests) for flow, ticket in self.tickets.items()}
-        ended = self._launcher.run(
-            *(str(crane.testing.binary()), "eval", "run", "--server", self._lab.site.server.url, "--output", "json"),
-            *("--label", f"test={self._label}", "--work", command(self._settings | settings), *options),
-        )
+        settings, url = self._settings | settings, self._lab.site.server.url
+        is_slow = {flow.partition(".")[0] for flow in self.tickets} >= set(PYTHON)
+        with self._launcher.loaded_replay_worker(settings) if is_slow else nullcontext(command(settings)) as work:
+            ended = self._launcher.run(
+                *(str(crane.testing.binary()), "eval", "run", "--server", url, "--output", "json"),
+                *("--label", f"test={self._label}", "--work", work, *options),
+            )
         assert ended.stdout, self._lab.site.log()
         print(ended.stdout)
         outcomes = {case["source"]: case["outcome"] for case in json.loads(ended.stdout)["cases"]}

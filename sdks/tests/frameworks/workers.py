@@ -7,8 +7,9 @@ import shutil
 import signal
 import subprocess
 import sys
-from collections.abc import Callable
-from contextlib import ExitStack, suppress
+import uuid
+from collections.abc import Callable, Generator
+from contextlib import ExitStack, contextmanager, suppress
 from dataclasses import dataclass
 from pathlib import Path
 from typing import Any
@@ -91,6 +92,26 @@ class Launcher:
         return subprocess.run(
             command, cwd=self.folder, env=self._environment, stdout=subprocess.PIPE, stderr=self._log, text=True
         )
+
+    @contextmanager
+    def loaded_replay_worker(self, settings: dict[str, Any]) -> Generator[str, None, None]:
+        """Yields a command for `--work`, which passes its variables to a Python worker that has done its imports.
+
+        An evaluation waits a minute for its worker, and importing several frameworks takes longer on a busy machine.
+        """
+        os.mkfifo(pipe := self.folder / uuid.uuid4().hex)
+        words = [sys.executable, APPS / "host.py", json.dumps(settings | {"variables": str(pipe)})]
+        # Steps are defined differently in a replay worker, whatever its group.
+        variables = self._environment | {"CRANE_REPLAY_GROUP": "replay:unknown"}
+        with subprocess.Popen(
+            words, cwd=self.folder, env=variables, stdout=subprocess.PIPE, stderr=self._log, text=True
+        ) as worker:
+            try:
+                assert worker.stdout
+                self._read(worker.stdout.readline())
+                yield shlex.join(["sh", "-c", 'env -0 >"$0" && exec sleep infinity', str(pipe)])
+            finally:
+                worker.kill()
 
     def _start_host(self, number: int, stack: ExitStack) -> subprocess.Popen[str]:
         variables = self._environment | {"PYTHONHASHSEED": str(number + 1)} | ({"TZ": "EAST-09"} if number else {})

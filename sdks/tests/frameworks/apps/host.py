@@ -6,7 +6,8 @@ It reads one request a line, and answers each with a line of JSON. A flow is `AP
     {"serve": [FLOW, ...], ...}        forks a worker with these settings, and answers with its process id
     {"reap": PID}                      waits for a worker that was killed
 
-With the settings of a worker as its argument, it only is that worker, as host.mjs is.
+With the settings of a worker as its argument, it only is that worker, as host.mjs is. If they name a pipe in
+`variables`, it answers when it has done its imports, and then takes its environment from there.
 """
 
 import asyncio
@@ -101,13 +102,17 @@ def fork(settings: dict[str, Any]) -> int:
 
 # Importing a framework makes millions of objects and hardly any garbage.
 gc.set_threshold(100_000)
-if sys.argv[1:]:
-    own = json.loads(sys.argv[1])
-    asyncio.run(serve({flow: load(flow) for flow in own["serve"]}, own))
-    sys.exit()
-
 answers = os.fdopen(os.dup(1), "w")
 os.dup2(2, 1)
+if sys.argv[1:]:
+    own = json.loads(sys.argv[1])
+    loaded = {flow: load(flow) for flow in own["serve"]}
+    if "variables" in own:
+        print("true", file=answers, flush=True)
+        os.environ.update(one.split("=", 1) for one in Path(own["variables"]).read_text().split("\0") if one)
+    asyncio.run(serve(loaded, own))
+    sys.exit()
+
 for line in sys.stdin:
     request = json.loads(line)
     if "alone" in request:
