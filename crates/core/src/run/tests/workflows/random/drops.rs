@@ -217,6 +217,11 @@ fn a_fork_does_not_read_a_signal_that_was_put_back() {
 }
 
 #[test]
+fn a_fork_on_another_path_shows_the_values_of_its_own_calls() {
+    check(185..186, Sdk::Dropping);
+}
+
+#[test]
 fn without_drops_a_call_begins_under_a_loser() {
     assert!(finds(Sdk::WithoutDrops, Wrong::BeganUnderDrop));
 }

@@ -33,10 +33,13 @@ pub(super) fn check(flow: &Flow, rules: Rules) {
     let (_, count) = counts[&flow.bench.index("order:code")];
     assert!(count >= ended.len() as u64, "{rules:?}:\n{}", flow.story());
     // A fork shows the values of the kept calls whose ends its function has read, and of those inside them.
+    // If it has taken another path, the end that it has read may be that of a new call with the same label.
     let was_read = |step: StepIndex| {
         let address = run.address(step).unwrap();
         let outermost = address.as_str().split('.').nth(1).unwrap();
-        ended.iter().any(|label| label == outermost)
+        let calls = (1..).map_while(|number| run.find(&format!("order.{outermost}.{number}")));
+        let was_replaced = calls.skip(1).last().is_some_and(|it| !run.is_kept(it));
+        ended.iter().any(|label| label == outermost) && !was_replaced
     };
     for record in &flow.bench.records {
         let Some((step, attempt)) = record.step.filter(|(step, _)| run.is_local(*step)) else {
