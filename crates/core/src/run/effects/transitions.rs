@@ -28,6 +28,8 @@ pub(in crate::run) enum Change {
     Contradict,
     /// Its undo, or that of a step around it, completes.
     Undo,
+    /// A retry has reopened it while its undo was owed, and that undo completes before an attempt begins.
+    UndoReopened,
     /// It is settled as not done, and another attempt follows.
     TryAgain,
     /// A retry of its run lets it start over.
@@ -48,7 +50,7 @@ impl EffectState {
     pub(in crate::run) fn after(self, change: Change) -> Option<Self> {
         use Change::{
             Begin, Contradict, CutOff, Decline, Doubt, Inherit, InheritError, Raise, Refuse,
-            Relapse, Reopen, Return, SettleAsDone, SettleAsNotDone, TryAgain, Undo,
+            Relapse, Reopen, Return, SettleAsDone, SettleAsNotDone, TryAgain, Undo, UndoReopened,
         };
         use Doubted::{Contradicted, Open, Raised, Unanswered};
         use EffectState::{Done, InDoubt, NotBegun, NotDone, Running, Undone};
@@ -57,6 +59,7 @@ impl EffectState {
             (NotBegun | Done, Begin) => Running,
             (NotBegun, Refuse) => NotDone,
             (NotBegun, Relapse) => InDoubt(Unanswered),
+            (NotBegun, UndoReopened) => Undone,
             (NotBegun, Inherit) => Done,
             (NotBegun, InheritError) => InDoubt(Raised),
 

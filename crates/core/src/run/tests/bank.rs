@@ -136,6 +136,7 @@ impl Bank {
             | Change::Reopen
             | Change::Refuse
             | Change::Relapse
+            | Change::UndoReopened
             | Change::Inherit
             | Change::InheritError => false,
         };

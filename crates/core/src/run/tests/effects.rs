@@ -44,6 +44,13 @@ impl Bench {
                     "{before:?} to {after:?}: {}",
                     about()
                 );
+                let is_undone_unbegun =
+                    (*before, after) == (EffectState::NotBegun, EffectState::Undone);
+                assert!(
+                    !is_once || !is_undone_unbegun || run.last_attempt(*call) > Attempt(0),
+                    "undone without an attempt: {}",
+                    about()
+                );
                 let is_listed = || {
                     let lists = run.calls_in_doubt().chain(run.unknown_calls());
                     lists.chain(run.possible_effects()).any(|it| it == *call)

@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 
 use super::growth::{call, echo, result, run};
 use super::*;
+use crate::run::{EffectState, RetryOptions};
 
 /// Whether each undo was that of the step with the last effect, alone, and whether a failure counts those that stand.
 pub(super) fn check_order(run: &Run, records: &[Record]) -> Result<(), String> {
@@ -155,6 +156,24 @@ fn the_check_of_the_order_finds_a_wrong_one() {
             .unwrap_err()
             .contains("out of order")
     );
+}
+
+#[test]
+fn a_call_without_an_answer_owes_its_undo_although_a_retry_has_not_reached_it() {
+    let pay = json!({"id": "pay", "tool": "echo", "depends_on": ["hotel"], "delivery": "at_most_once", "undo": {"tool": "echo"}});
+    let mut bench = Bench::started(&json!({"steps": [booking("hotel"), pay]}));
+    bench.turn([bench.report("hotel", ok(&json!({"id": 1})))]);
+    bench.fail("pay", ErrorKind::Timeout);
+    bench.fail("pay:undo", ErrorKind::Permanent);
+    bench.complete("hotel:undo");
+    let mut options = Box::<RetryOptions>::default();
+    options.repeat.insert("pay".into());
+    bench.turn([Input::Retry(options)]);
+    let pay = bench.index("pay");
+    assert_eq!(bench.run.effect_state(pay), EffectState::NotBegun);
+    bench.fail("hotel", ErrorKind::Permanent);
+    bench.complete("pay:undo");
+    assert_eq!(bench.run.effect_state(pay), EffectState::Undone);
 }
 
 #[test]
