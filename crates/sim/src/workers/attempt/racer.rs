@@ -238,7 +238,11 @@ impl Racer {
         let has_ended = |id: &str| record.get(id).is_some_and(|item| item["seq"].is_number());
         let is_interrupted = self.bodies.abandon(has_ended);
         Situation::StepInterrupted.count_if(is_interrupted);
-        self.owes_entry = is_interrupted || !is_blocked && self.has_drops();
+        // The node has to hear `blocked` after each signal, also after one whose wait this entry has dropped.
+        let ends = (items(&answer["record"]).iter()).filter(|item| item["seq"].is_number());
+        let mut targets = ends.filter_map(|item| item["target"].as_str());
+        let has_signal = targets.any(|target| target.starts_with("signal:"));
+        self.owes_entry = is_interrupted || (has_signal || !is_blocked) && self.has_drops();
         Some(())
     }
 
