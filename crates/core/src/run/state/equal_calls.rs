@@ -23,7 +23,7 @@ pub(in crate::run) enum Concern {
     Open,
     /// It was dropped, or has ended in doubt, even if it was settled as done since.
     Uncertain,
-    /// It is running.
+    /// It is running, or only waits for its turn.
     Running,
 }
 

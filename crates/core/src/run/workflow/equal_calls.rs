@@ -23,9 +23,11 @@ use crate::json::Json;
 use crate::limits::RECENT_EFFECT;
 use crate::run::machine::context::Context;
 use crate::run::state::equal_calls::{Concern, Follows};
+use crate::run::state::workflows::Slot;
 use crate::run::{
     Awaiting, Earlier, EffectState, Occasion, Ruling, Run, Safeguard, StepStatus, may_begin,
 };
+use crate::time::Timestamp;
 use crate::tool::{ErrorKind, ToolError};
 use crate::warning::{Warning, WarningKind};
 
@@ -36,7 +38,9 @@ impl Deciding<'_, '_> {
         step: StepIndex,
         request: &Request,
     ) -> Result<bool, CutShort> {
-        let Some((earlier, ruling)) = self.rule_on_equal_calls(step) else {
+        let is_made_with = |other| self.has_asked_for(other);
+        let ruled = (self.run).rule_on_equal_calls(step, self.cx.now, &is_made_with);
+        let Some((earlier, ruling)) = ruled else {
             return Ok(false);
         };
         let address = self.run.address(earlier).ok_or(CutShort)?;
@@ -70,18 +74,37 @@ impl Deciding<'_, '_> {
         self.apply(self.run.added(step, event)).map(|()| true)
     }
 
-    /// The equal call that keeps this one from simply beginning, and the ruling that follows from it.
-    fn rule_on_equal_calls(&self, step: StepIndex) -> Option<(StepIndex, Ruling)> {
-        let run = &*self.run;
-        let calls = &self.record().ok()?.equal_calls;
-        if calls.is_empty() || !run.mode().has_effects() || run.effect_state(step).stands() {
+    /// Whether this entry has asked for the call. A function sends the calls that it has made when it blocks, so those of
+    /// earlier entries are older than that.
+    fn has_asked_for(&self, call: StepIndex) -> bool {
+        let before_entry = self.reply.events.0;
+        self.run.call_state(call).is_some_and(|it| {
+            // A call that starts over keeps the event that first added it.
+            it.added > before_entry || self.run.is_due(call) && it.changed > before_entry
+        })
+    }
+}
+
+impl Run {
+    /// The equal call that keeps this one from simply beginning, and the ruling that follows from it. `is_made_with`
+    /// tells whether the function made another call together with this one, without blocking between them.
+    fn rule_on_equal_calls(
+        &self,
+        step: StepIndex,
+        now: Timestamp,
+        is_made_with: &dyn Fn(StepIndex) -> bool,
+    ) -> Option<(StepIndex, Ruling)> {
+        let calls = &self.record_around(step)?.equal_calls;
+        if calls.is_empty() || !self.mode().has_effects() || self.effect_state(step).stands() {
             return None;
         }
-        let likeness = run.likeness(step)?;
+        let likeness = self.likeness(step)?;
         let rulings = |concern| {
-            calls.find(likeness, concern).map(move |earlier| {
-                let occasion = Occasion::EqualCall(self.awaiting(earlier, concern));
-                (earlier, may_begin(occasion, run.as_equal_call(earlier)))
+            let others = calls.find(likeness, concern).filter(|it| *it != step);
+            others.map(move |earlier| {
+                let awaiting = self.awaiting(earlier, concern, now, is_made_with(earlier));
+                let occasion = Occasion::EqualCall(awaiting);
+                (earlier, may_begin(occasion, self.as_equal_call(earlier)))
             })
         };
         let joined = rulings(Concern::Unclaimed).rfind(|(_, ruling)| *ruling == Ruling::Join);
@@ -96,33 +119,66 @@ impl Deciding<'_, '_> {
     }
 
     /// What the function has done about an earlier call, which is listed under `concern`.
-    fn awaiting(&self, earlier: StepIndex, concern: Concern) -> Awaiting {
-        let run = &*self.run;
-        let completed = run
+    fn awaiting(
+        &self,
+        earlier: StepIndex,
+        concern: Concern,
+        now: Timestamp,
+        is_made_with_new_call: bool,
+    ) -> Awaiting {
+        let completed = self
             .step(earlier)
             .filter(|it| it.status == StepStatus::Completed);
         let is_old = (completed.and_then(|it| it.completed_at))
-            .is_some_and(|at| self.cx.now.since(at) > RECENT_EFFECT);
-        // A function sends the calls that it has made when it blocks, so those of earlier entries are older than that.
-        let is_of_this_entry =
-            (run.call_state(earlier)).is_some_and(|it| it.added > self.reply.events.0);
-        match run.is_left_unread(earlier) {
+            .is_some_and(|at| now.since(at) > RECENT_EFFECT);
+        match self.is_left_unread(earlier) {
             true if concern == Concern::Unclaimed && !is_old => Awaiting::Dropped,
             true => Awaiting::Lapsed,
-            false if run.status_of(earlier) == Some(StepStatus::Failed) => Awaiting::Lapsed,
-            false if is_of_this_entry => Awaiting::Both,
+            false if self.status_of(earlier) == Some(StepStatus::Failed) => Awaiting::Lapsed,
+            false if is_made_with_new_call => Awaiting::Both,
             false => Awaiting::Unclear,
         }
     }
-}
 
-impl Run {
+    /// The equal call whose effect this one may repeat, now that its wait for `awaited` is over. Other calls may have
+    /// waited with it, may still be in doubt, or may have completed meanwhile.
+    fn repeated_after_wait(
+        &self,
+        step: StepIndex,
+        awaited: StepIndex,
+        now: Timestamp,
+    ) -> Option<StepIndex> {
+        if self.effect_state(awaited).stands() {
+            return Some(awaited);
+        }
+        let read = self.recorded_call(step)?.after;
+        let is_made_with = |other| self.call_state(other).is_some_and(|it| it.added > read);
+        if let Some((earlier, _)) = self.rule_on_equal_calls(step, now, &is_made_with) {
+            return Some(earlier);
+        }
+        // A completed call is listed no more, but the function had not seen it complete when it made this one.
+        let changes = self.record_around(step)?.changed_after(read);
+        let mut changed = changes.filter_map(|(_, slot)| match slot {
+            Slot::Call(other) => Some(other),
+            Slot::Value(_) => None,
+        });
+        changed.find(|other| {
+            !is_made_with(*other)
+                && self.effect_state(*other) == EffectState::Done
+                && self.minds_equal_calls(*other)
+                && self.likeness(*other) == self.likeness(step)
+        })
+    }
+
     /// A call as an equal one has to know it. A fork's copy has the options with which its source first recorded it, so
     /// only its guard shows that it became at most once before it began.
     fn as_equal_call(&self, step: StepIndex) -> Earlier {
         let mut earlier = self.as_earlier(step);
         if self.is_kept(step) && self.guard_of(step) == Guard::AtMostOnce {
             earlier.safeguard = earlier.safeguard.max(Safeguard::AtMostOnce);
+        }
+        if self.is_due(step) {
+            earlier.state = EffectState::Running;
         }
         earlier
     }
@@ -139,8 +195,8 @@ impl Run {
             // Its caller gave it up before it began, and may have made another call in its place.
             return cx.note(self.withdrawal(step));
         }
-        if self.effect_state(earlier).stands() {
-            let warning = self.warning_of_equal_call(step, earlier);
+        if let Some(repeated) = self.repeated_after_wait(step, earlier, cx.now) {
+            let warning = self.warning_of_equal_call(step, repeated);
             cx.decision.events.extend(warning);
         }
         let input = self.recorded_input(step).and_then(|it| self.payload(it));
@@ -202,6 +258,7 @@ impl Run {
     fn warning_of_equal_call(&self, step: StepIndex, earlier: StepIndex) -> Option<Fact> {
         let target = &self.recorded_call(step)?.target;
         let standing = match self.effect_state(earlier) {
+            EffectState::NotBegun => "was about to begin",
             EffectState::Running => "was still running",
             EffectState::Done => "had already had its effect",
             _ => "may have had its effect",

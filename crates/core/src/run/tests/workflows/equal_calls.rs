@@ -283,6 +283,76 @@ fn a_call_waits_for_an_equal_one_in_doubt_and_warns_if_that_was_done() {
 }
 
 #[test]
+fn of_two_calls_that_waited_for_one_doubt_the_second_warns_unless_they_were_made_together() {
+    for (entries, warnings) in [
+        (vec![vec![B], vec![C]], vec!["order.pay.3"]),
+        (vec![vec![B, C]], vec![]),
+    ] {
+        let mut flow = Flow::dropping();
+        flow.starts(pay(A));
+        flow.say(json!({"results": [raised(A, "transient")]}));
+        for ids in entries {
+            flow.say(json!({"calls": Vec::from_iter(ids.into_iter().map(pay))}));
+        }
+        flow.crash();
+        flow.turn([settle(json!({"outcome": "fail"}))]);
+        assert!(flow.starts(pay(B)) && flow.starts(pay(C)));
+        assert_eq!(flow.warned("step"), warnings);
+    }
+}
+
+#[test]
+fn a_call_that_waited_for_a_doubt_warns_of_another_equal_call_that_had_not_ended() {
+    for (before, meanwhile, warns) in [
+        (vec![raised(B, "transient")], vec![], true),
+        (vec![], vec![], true),
+        (vec![], vec![done(B)], true),
+        (vec![], vec![raised(B, "permanent")], false),
+        (vec![done(B)], vec![], false),
+    ] {
+        let mut flow = Flow::dropping();
+        flow.say(json!({"calls": [pay(A), pay(B)]}));
+        flow.say(json!({"results": [raised(A, "transient")]}));
+        flow.say(json!({"results": before}));
+        assert!(!flow.starts(pay(C)));
+        flow.say(json!({"results": meanwhile}));
+        flow.turn([settle(json!({"outcome": "fail"}))]);
+        assert!(flow.starts(pay(C)));
+        let expected = Vec::from_iter(warns.then_some("order.pay.3"));
+        assert_eq!(flow.warned("step"), expected, "{before:?} {meanwhile:?}");
+    }
+}
+
+#[test]
+fn a_call_that_waits_for_its_turn_counts_as_running() {
+    let once = json!({"delivery": "at_most_once"});
+    let call = |id: &str| json!({"id": id, "tool": "orders.refund", "input": {}, "options": once});
+    for (entries, warnings) in [
+        (
+            vec![json!({"calls": [call(A)]}), json!({"calls": [call(B)]})],
+            vec!["repeated_effect"],
+        ),
+        (vec![json!({"calls": [call(A), call(B)]})], vec![]),
+        (
+            vec![
+                json!({"calls": [call(A)]}),
+                json!({"drop": [A], "calls": [call(B)]}),
+            ],
+            vec![],
+        ),
+    ] {
+        let mut flow = Flow::dropping();
+        flow.bench.limits.parallel_steps = 1;
+        flow.say(json!({"calls": [call("claim8.1")]}));
+        for entry in entries {
+            flow.say(entry);
+            assert_eq!(flow.started(), [""; 0]);
+        }
+        assert_eq!(flow.warned("kind"), warnings);
+    }
+}
+
+#[test]
 fn an_equal_call_is_made_with_a_warning_if_the_first_is_running_or_may_hide_an_effect() {
     let repeatable = |id: &str| json!({"id": id, "step": "pay", "options": {"idempotent": true}});
     for (results, warns) in [

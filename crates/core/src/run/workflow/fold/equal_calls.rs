@@ -6,6 +6,7 @@ use std::sync::Arc;
 use crate::event::Guard;
 use crate::ids::{Address, StepIndex};
 use crate::run::state::equal_calls::{Concern, Following, Follows};
+use crate::run::state::workflows::Stage;
 use crate::run::{Doubted, EffectState, Run, StepStatus, WaitReason};
 use crate::time::Timestamp;
 use crate::tool::ApprovalTerms;
@@ -94,7 +95,21 @@ impl Run {
         }
     }
 
+    /// Whether the function has asked for a call that has not begun, and needs no answer and no other call to begin. It
+    /// only waits for its turn, so an equal call has to treat it like one that is running.
+    pub(in crate::run) fn is_due(&self, step: StepIndex) -> bool {
+        matches!(
+            self.stage_of(step),
+            Stage::Ready | Stage::Open | Stage::Blocked
+        ) && self.effect_state(step) == EffectState::NotBegun
+            && !self.waits_for_equal_call(step)
+            && !self.is_left_unread(step)
+    }
+
     fn concern(&self, step: StepIndex) -> Option<Concern> {
+        if self.is_due(step) {
+            return Some(Concern::Running);
+        }
         let state = Some(self.effect_state(step)).filter(|state| state.stands())?;
         let is_unread = self.is_left_unread(step);
         // A fork knows neither when a copied call was made, nor whether another caller has read its outcome.
