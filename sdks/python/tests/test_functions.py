@@ -130,7 +130,7 @@ def test_names_the_bound_method_when_a_method_is_decorated():
                 return id + 1
 
     shop: Any = Shop()
-    assert os.path.samefile(warned[0].filename, __file__)
+    assert os.path.samefile(warned.pop(UserWarning).filename, __file__)
     assert own.tools["find"].declaration["input_schema"]["required"] == ["id"]
     with pytest.raises(crane.Permanent, match=r"worker\.tool\(shop\.find\)"):
         crane.testing.call(own.tools["find"], id=1)

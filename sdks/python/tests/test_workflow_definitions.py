@@ -275,7 +275,7 @@ def test_warns_that_budget_of_step_limits_nothing_inside():
     with pytest.warns(UserWarning, match="put the budget on a workflow") as caught:
         step(plain, budget={"usd": 1}).options(name="label")
         step(plain).options(budget={"usd": 1})
-    assert [one.filename for one in caught] == [__file__] * 2
+    assert [one.filename for one in caught if issubclass(one.category, UserWarning)] == [__file__] * 2
 
 
 @pytest.mark.parametrize("line", ["thread", "concurrency"])

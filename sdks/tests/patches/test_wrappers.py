@@ -96,7 +96,7 @@ def test_wrapper_looks_like_its_original_and_leaves_no_frame():
     assert asyncio.run(Library().fetch("a")) == ("a", 3)
     with pytest.warns(UserWarning) as caught:
         Library().old()
-    assert caught[0].filename == __file__
+    assert caught.pop(UserWarning).filename == __file__
     for wrapper in wrappers:
         wrapper.remove()
     assert Library.fetch is plain
