@@ -9,7 +9,7 @@ short_form() {
 
 broad_form() {
     let_the_bank_find_the_payment
-    wait_for_the_own_look_up
+    keep_look_ups_at_their_bank
     prepare
     python_tests python/tests/test_{administration,agents,applications,approvals,chat_passes,client,functions}.py \
         python/tests/test_{look_ups,reconciling,safeguards,schedules,scores,signals,sqlite_transactions,step_tools}.py \
@@ -34,8 +34,10 @@ let_the_bank_find_the_payment() {
         typescript/test/reconcile.test.ts
 }
 
-# Look-ups go on after a run has ended, so those of an earlier test reach the bank of the next one.
-wait_for_the_own_look_up() {
-    sed -i 's/eventually(lambda: office.bank.looks)/eventually(lambda: set(office.bank.looks) \& set(office.bank.paid))/' \
-        python/tests/test_reconciling.py
+# Look-ups go on after a run has ended, so those of an earlier test would reach the bank of the next one.
+keep_look_ups_at_their_bank() {
+    sed -i -e 's/^LOST = .*/&\nBANK_OF_PAYMENT = {}/' \
+        -e 's/self.paid.append(crane.current().reference)/&; BANK_OF_PAYMENT[crane.current().reference] = self/' \
+        -e 's/self.looks.append(crane.current().reference)/self = BANK_OF_PAYMENT.get(crane.current().reference, self); &/' \
+        python/tests/payouts.py
 }
