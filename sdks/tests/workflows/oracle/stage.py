@@ -7,7 +7,7 @@ import threading
 import time
 from collections.abc import Iterator
 from http.client import HTTPConnection, HTTPResponse
-from queue import Empty, SimpleQueue
+from queue import Empty, Queue, SimpleQueue
 from typing import Any
 from urllib.parse import quote
 
@@ -39,7 +39,8 @@ class Stage:
         self._clock = clock
         self._censor = Censor(site.server.url, without) if without else None
         self._numbers = itertools.count()
-        self._notes: dict[int, SimpleQueue[Note]] = {}
+        # On Python 3.10, a SimpleQueue's `get(timeout=0)` can block for good.
+        self._notes: dict[int, Queue[Note]] = {}
         self._fired: dict[int, list[str]] = {}
         self._connections = SimpleQueue[HTTPConnection]()
         self._sending = threading.Lock()
@@ -49,10 +50,10 @@ class Stage:
         """What the next worker of a subclass's `app` is told besides."""
         return {}
 
-    def admit(self) -> tuple[int, SimpleQueue[Note]]:
+    def admit(self) -> tuple[int, Queue[Note]]:
         """Returns the number of a new trial, and the queue of what the worker reports of it."""
         number = next(self._numbers)
-        self._notes[number], self._fired[number] = SimpleQueue(), []
+        self._notes[number], self._fired[number] = Queue(), []
         return number, self._notes[number]
 
     def dismiss(self, trial: int) -> None:
