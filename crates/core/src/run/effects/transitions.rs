@@ -28,7 +28,8 @@ pub(in crate::run) enum Change {
     Contradict,
     /// Its undo, or that of a step around it, completes.
     Undo,
-    /// A retry has reopened it while its undo was owed, and that undo completes before an attempt begins.
+    /// A retry has reopened it while its undo was owed, and that undo completes before an attempt begins, or after one
+    /// has failed.
     UndoReopened,
     /// It is settled as not done, and another attempt follows.
     TryAgain,
@@ -59,7 +60,6 @@ impl EffectState {
             (NotBegun | Done, Begin) => Running,
             (NotBegun, Refuse) => NotDone,
             (NotBegun, Relapse) => InDoubt(Unanswered),
-            (NotBegun, UndoReopened) => Undone,
             (NotBegun, Inherit) => Done,
             (NotBegun, InheritError) => InDoubt(Raised),
 
@@ -75,6 +75,7 @@ impl EffectState {
             (NotDone, Contradict) => InDoubt(Contradicted),
 
             (Done | InDoubt(Unanswered | Contradicted), Undo) => Undone,
+            (NotBegun | NotDone | InDoubt(Raised), UndoReopened) => Undone,
             // A call that stays open is settled first.
             (Done | NotDone | Undone | InDoubt(Unanswered | Raised | Contradicted), Reopen) => {
                 NotBegun

@@ -1,6 +1,8 @@
 //! What holds of the at-most-once calls of every journal: their states follow the transition table, and each doubt is in
 //! a list.
 
+use std::collections::BTreeSet;
+
 use strum::VariantArray;
 
 use super::*;
@@ -26,6 +28,8 @@ impl Bench {
         }
         let mut run = Run::empty(self.run.id);
         let mut states = vec![EffectState::NotBegun; calls.len()];
+        // The calls that a retry has reopened while an earlier effect could still be undone.
+        let mut owing = BTreeSet::new();
         for record in &self.records {
             run.apply(record).unwrap();
             for (call, before) in calls.iter().zip(&mut states) {
@@ -44,13 +48,20 @@ impl Bench {
                     "{before:?} to {after:?}: {}",
                     about()
                 );
-                let is_undone_unbegun =
-                    (*before, after) == (EffectState::NotBegun, EffectState::Undone);
                 assert!(
-                    !is_once || !is_undone_unbegun || run.last_attempt(*call) > Attempt(0),
-                    "undone without an attempt: {}",
+                    !is_once
+                        || before.after(Change::UndoReopened) != Some(after)
+                        || owing.contains(call) && run.last_attempt(*call) > Attempt(0),
+                    "undone without an earlier effect: {}",
                     about()
                 );
+                match after {
+                    EffectState::Undone => _ = owing.remove(call),
+                    EffectState::NotBegun | EffectState::Running => {
+                        owing.extend(before.after(Change::Undo).map(|_| *call));
+                    }
+                    _ => {}
+                }
                 let is_listed = || {
                     let lists = run.calls_in_doubt().chain(run.unknown_calls());
                     lists.chain(run.possible_effects()).any(|it| it == *call)

@@ -177,6 +177,23 @@ fn a_call_without_an_answer_owes_its_undo_although_a_retry_has_not_reached_it() 
 }
 
 #[test]
+fn a_call_without_an_answer_owes_its_undo_although_its_repeat_has_failed() {
+    for kind in [ErrorKind::Permanent, ErrorKind::Transient] {
+        let pay = json!({"id": "pay", "tool": "echo", "delivery": "at_most_once", "undo": {"tool": "echo"}});
+        let mut bench = Bench::started(&json!({"steps": [pay]}));
+        bench.fail("pay", ErrorKind::Timeout);
+        bench.fail("pay:undo", ErrorKind::Permanent);
+        let mut options = Box::<RetryOptions>::default();
+        options.repeat.insert("pay".into());
+        bench.turn([Input::Retry(options)]);
+        bench.fail("pay", kind);
+        bench.complete("pay:undo");
+        let pay = bench.index("pay");
+        assert_eq!(bench.run.effect_state(pay), EffectState::Undone);
+    }
+}
+
+#[test]
 fn undoes_tolerated_items_only_with_the_run() {
     let plan = |fails| {
         json!({"steps": [
