@@ -52,6 +52,11 @@ impl Run {
         }
     }
 
+    /// Whether the run's delay is over, and it has not recorded that yet.
+    pub(super) fn is_overdue(&self, now: Timestamp) -> bool {
+        self.delayed_until().is_some_and(|until| until <= now)
+    }
+
     /// Ends the delay, and starts the run if it needs no place.
     pub(in crate::run) fn end_delay(&self, cx: &mut Context<'_>) {
         cx.note(Event::RunDue);

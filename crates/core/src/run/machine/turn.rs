@@ -58,7 +58,7 @@ impl Run {
 
     /// Ends what is overdue and starts what is ready, until nothing more can happen at this time.
     fn do_what_is_due(&mut self, cx: &mut Context<'_>) {
-        if self.delayed_until().is_some_and(|until| until <= cx.now) {
+        if self.is_overdue(cx.now) {
             self.end_delay(cx);
             self.commit(cx);
             self.settle(cx);
@@ -151,6 +151,15 @@ impl Run {
         if let Some((step, outcome)) = self.proxied_report(&command) {
             self.remember_response(step, outcome);
             proxied = Some(step);
+        }
+        // A run is due at its time, even if it has not woken since. Its thread only forgets a message that ends earlier.
+        let ends_run = matches!(
+            command,
+            Command::Cancel | Command::Abort | Command::Poison(_)
+        );
+        if ends_run && self.is_overdue(cx.now) {
+            cx.note(Event::RunDue);
+            self.commit(cx);
         }
         self.dispatch(cx, command)?;
         if by.is_some() {

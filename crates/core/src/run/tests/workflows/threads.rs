@@ -262,6 +262,23 @@ fn a_delay_can_be_skipped_or_cancelled_and_a_prompt_is_planned_after_it() {
 }
 
 #[test]
+fn a_run_that_ends_after_its_time_was_due_although_it_had_not_woken() {
+    for thread in [None, message().thread] {
+        for end in [Input::Cancel, Input::Abort, Input::Poison("fails".into())] {
+            let mut flow = opened(Opening {
+                at: Some(Timestamp(61_000_000)),
+                thread: thread.clone(),
+                ..Opening::default()
+            });
+            flow.bench.wait(Duration::from_secs(60));
+            assert_eq!(starts(flow.turn([end])).count(), 0);
+            let run = &flow.bench.run;
+            assert!(run.status().is_ended() && !run.was_never_due());
+        }
+    }
+}
+
+#[test]
 fn a_declaration_names_what_is_wrong_with_its_thread() {
     let wrong = |written: Value| {
         ThreadSpec::read("order", &written)
