@@ -90,6 +90,8 @@ struct Hold {
     need: Need,
     share: Share,
     buffer: VecDeque<Queued>,
+    /// Whether a write of an earlier actor has ended since the run's load began.
+    may_be_outdated: bool,
 }
 
 impl Hold {
@@ -101,6 +103,7 @@ impl Hold {
             need: Need::Resume,
             share: Share::default(),
             buffer: VecDeque::new(),
+            may_be_outdated: false,
         }
     }
 
@@ -198,6 +201,7 @@ impl Actor for RunShard {
             ShardMsg::Deliver(run, queued) => state.deliver(run, queued),
             ShardMsg::Describe(run, describer) => state.describe(run, describer),
             ShardMsg::Resume(run) => state.resume(run),
+            ShardMsg::LateWrite(run) => state.late_write(run),
             ShardMsg::Owned => state.reconcile(),
             ShardMsg::Restored(runs) => state.restored(runs),
             ShardMsg::Listed(fences) => state.listed(&fences),

@@ -22,6 +22,7 @@ mod growing;
 mod handover;
 pub(crate) mod keys;
 mod late_orders;
+mod late_writes;
 mod leasing;
 mod links;
 mod lookout;

@@ -9,8 +9,8 @@ use crate::mail::shards::{ShardMsg, Shards};
 use crate::tools::services::Services;
 
 /// A guard that travels with the store's acknowledgement of a run's events. If it is dropped unhandled, the run's
-/// followers read the store again, and the shard resumes the run unless it already has. A restarted shard may have read
-/// the store before these events became durable.
+/// followers read the store again, and so does its shard. The shard, or one that was restarted, may have read the store
+/// before these events became durable.
 #[derive(Debug)]
 pub(crate) struct PendingAck(Option<(Arc<Services>, Arc<Shards>, RunId)>);
 
@@ -30,7 +30,7 @@ impl Drop for PendingAck {
         if let Some((services, shards, run)) = self.0.take() {
             services.hub.look_again(run);
             services.activity.changes.note(run, services.clock.now());
-            shards.send(run.shard(), ShardMsg::Resume(run));
+            shards.send(run.shard(), ShardMsg::LateWrite(run));
         }
     }
 }

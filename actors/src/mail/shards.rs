@@ -159,6 +159,8 @@ pub(crate) enum ShardMsg {
     Describe(RunId, Viewer),
     /// Take up an unfinished run.
     Resume(RunId),
+    /// A write has ended after the actor that made it, so what was loaded of the run since may be outdated.
+    LateWrite(RunId),
     /// The set of shards that the node owns may have changed.
     Owned,
     /// Unfinished runs of the store, each with the epoch in which it was read.

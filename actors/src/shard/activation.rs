@@ -193,6 +193,10 @@ impl ShardState {
         result: Result<Option<LoadedRun>, LoadError>,
     ) -> Option<Activation> {
         let mut hold = self.take_loading(id, epoch)?;
+        if hold.may_be_outdated {
+            self.load(id, hold);
+            return None;
+        }
         let LoadedRun {
             run,
             was_on_trial,

@@ -181,7 +181,8 @@ impl ShardState {
     }
 
     /// Remembers a run whose state is being read.
-    pub(super) fn load(&mut self, run: RunId, hold: Hold) {
+    pub(super) fn load(&mut self, run: RunId, mut hold: Hold) {
+        hold.may_be_outdated = false;
         let epoch = hold.term().epoch();
         self.runs.insert(run, Slot::Loading(hold));
         let services = self.services.clone();

@@ -33,8 +33,10 @@ impl ShardState {
         let Some(run) = self.actors.remove(&actor) else {
             return;
         };
+        let mut may_be_outdated = false;
         match self.slot_of(actor, run) {
             Some(Slot::Passivating(_, hold)) => {
+                may_be_outdated = hold.may_be_outdated;
                 self.services.store.passivate(run);
                 match hold.buffer.is_empty() {
                     true if run::ending(left) == Ending::NeedsSlot => {
@@ -50,6 +52,7 @@ impl ShardState {
             }
             Some(Slot::Active(_, hold)) => match run::ending(left) {
                 Ending::RunEnded => {
+                    may_be_outdated = hold.may_be_outdated;
                     self.timers.clear(run);
                     self.budgets.remove(&run);
                     self.not_hot(run);
@@ -66,7 +69,22 @@ impl ShardState {
             },
             Some(Slot::Loading(_) | Slot::Backoff(_)) | None => {}
         }
+        if may_be_outdated {
+            self.resume(run);
+        }
         self.report_closed();
+    }
+
+    /// Makes sure that a run is loaded after a write that has outlasted its actor. An actor that lacks those events
+    /// finds out at its next write, which the store refuses. If it stops without one, the run is loaded again.
+    pub(super) fn late_write(&mut self, run: RunId) {
+        match self.runs.get_mut(&run) {
+            Some(Slot::Active(_, hold) | Slot::Passivating(_, hold) | Slot::Loading(hold)) => {
+                hold.may_be_outdated = true;
+            }
+            Some(Slot::Backoff(_)) => {}
+            None => self.resume(run),
+        }
     }
 
     /// An actor panicked or its append was refused: reload it from the store, unless it has

@@ -21,7 +21,7 @@ fn actors(node: &Node) -> u64 {
     runs.map_or(0, |runs| runs.alive)
 }
 
-fn go(number: usize) -> Signal {
+pub(super) fn go(number: usize) -> Signal {
     Signal {
         to: SignalTo::Name("go".into()),
         data: Json::from_value(&json!(number)),
@@ -32,7 +32,7 @@ fn go(number: usize) -> Signal {
     }
 }
 
-async fn wait_for_actors(node: &Node, count: u64) {
+pub(super) async fn wait_for_actors(node: &Node, count: u64) {
     while actors(node) != count {
         tokio::task::yield_now().await;
     }
