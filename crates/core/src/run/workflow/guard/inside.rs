@@ -162,13 +162,8 @@ impl Run {
         now: Timestamp,
     ) -> Vec<Obstacle> {
         let obstacle = |(call, contents): (StepIndex, Contents)| {
-            // A fork's source that has made the new call has got past its own unfinished ones.
-            let is_passed = record.unfinished.in_source(&new.id).is_some()
-                && (self.source_effect(call))
-                    .is_some_and(|it| it.is_unfinished && it.stands > Standing::Nothing);
             let state = record.calls.get(&call)?;
-            let is_waived = is_passed
-                || state.lets_equal_call_pass()
+            let is_waived = state.lets_equal_call_pass()
                 || !state.is_lifted() && !state.counts_against(&new.site);
             // For an outer step with a safeguard of its own, `equal_calls.rs` decides. The new call may join that one.
             let is_guarded = self.is_outer_step(call)
@@ -182,7 +177,11 @@ impl Run {
                 false => Occasion::EqualCallAround,
             };
             let ruling = may_begin(occasion, as_earlier(stands));
-            Some(Obstacle {
+            // A fork is not held before a call that its source was let make. But it needs a warning of its own.
+            let is_passed = record.unfinished.in_source(&new.id).is_some()
+                && (self.source_effect(call))
+                    .is_some_and(|it| it.is_unfinished && it.stands > Standing::Nothing);
+            (!is_passed || ruling == Ruling::Warn).then_some(Obstacle {
                 call,
                 inside,
                 ruling,

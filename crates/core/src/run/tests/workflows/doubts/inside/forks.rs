@@ -180,6 +180,20 @@ fn a_call_that_the_source_was_let_make_does_not_hold_its_fork() {
 }
 
 #[test]
+fn a_fork_is_warned_of_a_repeat_that_its_source_has_begun_too() {
+    let warned = payments().into_iter().filter(|it| it.1 == Fate::Warned);
+    let warned = Vec::from_iter(warned);
+    assert!(!warned.is_empty());
+    for (payment, fate) in warned {
+        let mut source = gone_on_after(&payment);
+        assert_eq!(source.fate(checkout(2), &[]), fate);
+        for mut fork in source.copies() {
+            assert_eq!(fork.fate(checkout(2), &[]), fate, "{payment}");
+        }
+    }
+}
+
+#[test]
 fn the_stored_note_keeps_its_form() {
     let stored = json!({"source_effects": [
         {"call": "c.1", "stands": "reconcile", "is_unfinished": true, "ended_at": null, "has_held": true},
