@@ -32,6 +32,8 @@ class Reason(Enum):
     FORKED_REPEATABLE = "person: forked a run whose call is not at most once"
     FORKED_UNPAID = "person: forked a run in which no payment of the claim stood"
     """ "If you fork a run that is still on its way to a payment, both runs will pay" (runs.md)."""
+    FORKED_ALLOWED = "person: forked a run on its way to a repeat for which a person had answered `repeat`"
+    """What stood in the source counts "unless a person answered `repeat` for it" (effects-reference.md)."""
     FORKED_START = "person: forked a run, which started another run again"
     """The calls of a started run are not those of the source."""
     KEPT = "program: called again, and had neither dropped the first call nor got an error"
