@@ -33,6 +33,7 @@ impl ShardState {
         let Some(run) = self.actors.remove(&actor) else {
             return;
         };
+        // This matters only if the actor has found that its run waits or has ended, which a late write may have changed.
         let mut may_be_outdated = false;
         match self.slot_of(actor, run) {
             Some(Slot::Passivating(_, hold)) => {
