@@ -71,7 +71,7 @@ def draw(seed: int, language: str) -> Node:
     has_timeouts = any(node["op"] == "workflow" and node["timeout"] for node in walk(program))
     shared = SHARED[1] if has_timeouts and random.random() < 0.8 else random.choice([SHARED[0], "", ""])
     for number, step in enumerate(random.sample(steps, len(steps))):
-        if number == 0 or random.random() < 0.7:
+        if number == 0 or random.random() < 0.7 or step["pays"]:
             step.update(_payment(random, step["ticks"], deploys=shared == "deploy"))
     for node in walk(program):
         if node["op"] == "workflow":
