@@ -84,6 +84,8 @@ class Books:
         """For each call whose worker was killed, an excuse that lasts until its next attempt."""
         self._written_off: set[Payment] = set()
         """The payments that Crane was told to disregard."""
+        self._allowed: dict[tuple[str, str], set[Payment]] = {}
+        """For each top run and workflow that was let repeat its payments, those that stood at that time."""
         self._wanted = Counter[tuple[str, str]]()
         """For each function and claim, the calls that were excused because it had kept an earlier one."""
         self._may_refund = Counter[str]()
@@ -207,6 +209,17 @@ class Books:
     def order_repeat(self, claim: str, call: str) -> None:
         """A person answers `repeat` for a call in doubt. It stays unsettled while its next attempt is to come."""
         self.account(claim).to_repeat.add(call)
+
+    def allow_repeat(self, top: str, call: str) -> None:
+        """A person answers `repeat` for a workflow that is held in the run `top`, or below it."""
+        self._allowed[top, call] = set(self.standing(call))
+
+    def pass_on_repeats(self, source: str, paid: Collection[Payment]) -> None:
+        """A fork may make the allowed repeats of its source that are not among what this has `paid`."""
+        for (top, call), before in self._allowed.items():
+            if top == source:
+                repeated = frozenset(one.claim for one in paid if one not in before)
+                self.excuse(Excuse(Reason.FORKED_ALLOWED, call, is_for_new_function=True, without=repeated))
 
     def start_over(self, claim: str, call: str) -> None:
         """A retry has reset an unsettled call. It does not stand in the way of equal calls until it asks again."""

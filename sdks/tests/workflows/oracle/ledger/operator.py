@@ -28,8 +28,6 @@ class Operator:
         self.runs: list[str] = []
         """The program's own run, and then the others as they become known."""
         self._forks = set[str]()
-        self._allowed: dict[tuple[str, str], set[Payment]] = {}
-        """For each top run and workflow that was let repeat its payments, those that stood at that time."""
         self.done = Counter[str]()
         """The requests that the node has accepted, and those that a guard has refused."""
         self._stage = stage
@@ -86,7 +84,7 @@ class Operator:
                 if not is_step or self._books.account(call).requests:
                     self._books.excuse(Excuse(Reason.HOLD_ANSWERED, call, is_for_new_function=not is_step))
                 if not is_step:
-                    self._allowed[top_of(self._stage, run), call] = set(self._books.standing(call))
+                    self._books.allow_repeat(top_of(self._stage, run), call)
             return
 
     def _settle(self, run: str, step: str, has_ended: bool = False) -> None:
@@ -171,10 +169,7 @@ class Operator:
         for reason, claims in [(Reason.FORKED_START, started), (Reason.FORKED_REPEATABLE, repeatable)]:
             for claim in claims:
                 self._books.excuse(Excuse(reason, claim, is_for_new_function=True))
-        for (run, call), before in self._allowed.items():
-            if run == source:
-                repeated = frozenset(one.claim for one in own if one not in before)
-                self._books.excuse(Excuse(Reason.FORKED_ALLOWED, call, is_for_new_function=True, without=repeated))
+        self._books.pass_on_repeats(source, own)
         paid = frozenset(started | guarded | repeatable)
         self._books.excuse(Excuse(Reason.FORKED_UNPAID, "", is_for_new_function=True, without=paid))
 

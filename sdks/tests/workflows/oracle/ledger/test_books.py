@@ -112,6 +112,21 @@ def test_fork_excuses_only_claims_that_were_not_paid():
         assert unexcused(pay(books, A, ELSEWHERE)) == faults
 
 
+@pytest.mark.parametrize(
+    ("source", "is_repeated_first", "faults"), [("run", False, 0), ("run", True, 1), ("other", False, 1)]
+)
+def test_fork_shares_allowed_repeat_only_until_its_source_has_paid(source: str, is_repeated_first: bool, faults: int):
+    books = pay(Books(), A)
+    books.excuse(Excuse(Reason.HOLD_ANSWERED, AROUND, is_for_new_function=True))
+    books.allow_repeat("run", AROUND)
+    if is_repeated_first:
+        pay(books, ELSEWHERE)
+    books.pass_on_repeats(source, books.standing())
+    if not is_repeated_first:
+        pay(books, ELSEWHERE)
+    assert len(unexcused(pay(books, "fork/flow.pay.1"))) == faults
+
+
 def test_each_kept_result_is_reason_for_one_more_call():
     books = pay(Books(), A)
     for number, call in [(2, B), (3, C)]:
