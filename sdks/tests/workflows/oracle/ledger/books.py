@@ -190,6 +190,12 @@ class Books:
             reason, guarded = Reason.NOTHING_INSIDE, frozenset(it.claim for it in paid if it.safeguard in AT_MOST_ONCE)
         for within in {call} if is_running else {payment.claim for payment in paid}:
             self.excuse(Excuse(reason, within, is_for_new_function=True, without=guarded))
+        if not is_running:
+            # A step that a dropped workflow has begun goes on, and may pay with a further attempt.
+            for claim, account in self.accounts.items():
+                unpaid = account.unsettled - {payment.call for payment in account.standing}
+                for step in unpaid if is_within(claim, call) else ():
+                    self.excuse(Excuse(Reason.NOTHING_INSIDE, claim, is_for_new_function=True, repeatable=step))
 
     def keeps_more(self, function: str, claim: str, kept: int) -> bool:
         """Whether a function keeps a call that has not been the reason for another one yet."""

@@ -78,13 +78,17 @@ class Excuse:
     """Whether it is for another run of the function, and so cannot excuse a loop inside that."""
     without: frozenset[str] = frozenset()
     """The claims that it leaves out."""
+    repeatable: str = ""
+    """A call that has to be one of the payers, without being at most once, if it matters."""
 
     def fits(self, payment: Payment, beside: Sequence[Payment]) -> bool:
         """`beside` are the payments of the claim that stand."""
         is_new = all(other.function != payment.function for other in beside)
         is_by = self.by in ("", payment.function)
         has_claim = is_within(payment.claim, self.within) and payment.claim not in self.without
-        return has_claim and is_by and (is_new or not self.is_for_new_function)
+        payers = {it.call for it in [*beside, payment] if it.safeguard not in AT_MOST_ONCE}
+        has_payer = not self.repeatable or self.repeatable in payers
+        return has_claim and has_payer and is_by and (is_new or not self.is_for_new_function)
 
 
 @dataclass(frozen=True)

@@ -189,6 +189,16 @@ def test_workflow_that_has_not_paid_excuses_only_while_it_runs():
         assert unexcused(pay(books, A, ELSEWHERE)) == faults
 
 
+@pytest.mark.parametrize(
+    ("safeguard", "earlier", "faults"), [("reference", A, []), ("once", A, [ELSEWHERE]), ("reference", B, [ELSEWHERE])]
+)
+def test_dropped_workflow_excuses_repeatable_call_that_it_has_begun(safeguard: str, earlier: str, faults: list[str]):
+    books = Books()
+    books.request(payment(unheard=1), Payment(CLAIM, A, safeguard, reference=A))
+    books.workflow_called_again("top/flow", AROUND, kept=0, is_running=False)
+    assert unexcused(pay(books, earlier, ELSEWHERE, safeguard=safeguard)) == faults
+
+
 def test_payment_of_another_fork_does_not_stand_inside_a_running_workflow():
     for forks, faults in [({"fork"}, []), (set(), [ELSEWHERE])]:
         books = Books()
