@@ -191,7 +191,7 @@ class Books:
         for within in {call} if is_running else {payment.claim for payment in paid}:
             self.excuse(Excuse(reason, within, is_for_new_function=True, without=guarded))
         if not is_running:
-            # A step that a dropped workflow has begun goes on, and may pay with a further attempt.
+            # A step of a dropped workflow may begin a further attempt before the node learns of the drop.
             for claim, account in self.accounts.items():
                 unpaid = account.unsettled - {payment.call for payment in account.standing}
                 for step in unpaid if is_within(claim, call) else ():
