@@ -15,8 +15,8 @@ from harness import IS_FULL
 from proxy import Proxy
 from workflows.checker import impossible_result, repeated_effects
 from workflows.generator import Generator
-from workflows.programs import call, race, wait
-from workflows.sites import Case, Site, ask, is_held, until
+from workflows.programs import block, call, note, race, wait, workflow
+from workflows.sites import ENDS, Case, Site, ask, is_held, until
 
 SEED = int(os.environ.get("CRANE_SEED", 1))
 PROGRAMS = int(os.environ.get("CRANE_WORKFLOW_PROGRAMS", 36 if IS_FULL else 9))
@@ -44,6 +44,19 @@ def judge(case: Case, generator: Generator, *, may_hold: bool, may_lose: bool) -
     if run["status"] != "completed":
         return "stuck", [*wrong, f"the run is {run['status']}: {run.get('error') or run.get('waiting_for')}"]
     return "completed", wrong + impossible_result(generator.program, run["result"], case.executions())
+
+
+def suspend_callers_of_held_workflows(site: Site, cases: list[Case]) -> None:
+    """Such a caller stays in its worker for ten minutes. Its run is `running` meanwhile, with the hold in `asking`."""
+
+    def has_ended_or_hold(case: Case) -> bool:
+        run = case.summary()
+        return run["status"] in ENDS or run.get("asking", {}).get("kind") == "diverged"
+
+    for case in cases:
+        until(lambda case=case: has_ended_or_hold(case), case.describe)
+    site.stop(FLOW)
+    site.spawn(FLOW, workflow_slots=1)
 
 
 def disturbances(site: Site, kind: str, random: Random) -> list[Callable[[], object]]:
@@ -93,6 +106,8 @@ def test_ends_as_undisturbed_run_could_and_repeats_no_effect(site: Site, batch: 
         act()
     for index in unsignalled:
         send_signals(cases[index], generators[index])
+    if fresh:
+        suspend_callers_of_held_workflows(site, cases)
 
     ends, wrong = Counter[str](), list[str]()
     for number, (case, generator) in enumerate(zip(cases, generators, strict=True)):
@@ -102,6 +117,23 @@ def test_ends_as_undisturbed_run_could_and_repeats_no_effect(site: Site, batch: 
     replayed = sum(case.notes().count("attempt") > 1 for case in cases)
     print(f"{kind}, fresh={fresh}: {dict(ends)}, {replayed} replayed, {effects()} effects")
     assert not wrong, "\n\n".join(wrong)
+
+
+@pytest.mark.server_rule
+def test_shows_hold_of_inner_workflow_before_and_after_its_caller_is_suspended(site: Site):
+    site.spawn(FLOW)
+    case = site.start(workflow(call("book", "{uuid4}"), note("booked"), block("never")), flow=FLOW)
+    case.reach("booked")
+    site.kill(FLOW)
+    site.revive(FLOW)
+
+    until(lambda: case.notes().count("attempt") > 1, case.describe)
+    until(lambda: site.api("GET", f"/runs?view=summary&status=held&id_prefix={case.id}"), case.describe)
+    run = case.summary()
+    assert (run["status"], run["asking"]["kind"]) == ("running", "diverged")
+    suspend_callers_of_held_workflows(site, [case])
+    assert is_held(case.rest())
+    assert len(case.executions()) == 1
 
 
 def findings(site: Site, flow: str, generators: list[Generator], *, may_hold: bool) -> list[str]:
