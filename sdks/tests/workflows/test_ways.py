@@ -31,7 +31,8 @@ BATCH = 100
 CONTROLS: dict[str, tuple[str, dict[str, Any]]] = {
     "changes": ("change", {"pick": 0, "edits": [0]}),
     "timer_notes": ("limit", {"pick": 0, "rival": "step", "fires": True}),
-    "answer_order": ("race", {"entrants": ["model"] * 3, "order": [2, 1, 0], "ms": [0] * 3}),
+    # With fewer entrants, a replay's answers may come in the recorded order by chance.
+    "answer_order": ("race", {"entrants": ["model"] * 6, "order": [3, 5, 1, 4, 0, 2], "ms": [0] * 6}),
     "origins": ("inserted_twin", {}),
     "other_runs": ("other_run", {"pick": 0}),
     "threads": ("pool", {"pick": 0}),
