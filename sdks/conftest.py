@@ -1,9 +1,7 @@
-"""Prepares what the suites need besides Python's packages, and chooses the cases of the short form."""
+"""Names the program for all suites, and chooses the cases of the short form."""
 
 import os
-import subprocess
 import sys
-import tempfile
 from collections import defaultdict
 from pathlib import Path
 from typing import Any
@@ -13,34 +11,11 @@ import pytest
 
 import crane
 
-SDKS = Path(__file__).parent
-SUITES = {
-    "python/tests": "python",
-    "tests/wires": "python",
-    "tests/frameworks": "frameworks",
-    "tests/hosts": "hosts",
-    "tests/transactions": "transactions",
-}
-"""The argument of `prepare_tests` for each folder that is not in the suite `main`."""
-
 
 def pytest_configure(config: pytest.Config) -> None:
     os.environ["CRANE_BIN"] = kit.program()
     for wait in (crane.testing.Server.question, crane.testing.Server.skip, crane.testing.Server.outcome):
         wait.__kwdefaults__ = {"timeout": kit.PATIENCE}
-    # The scripts of CI prepare before they cut off the network, and the processes of xdist inherit the result.
-    if "SDK_BUILD" not in os.environ:
-        folder = tempfile.TemporaryDirectory(prefix="crane-sdks-")
-        config.add_cleanup(folder.cleanup)
-        paths = [(config.invocation_params.dir / one).resolve() for one in config.args]
-        suites = {next((SUITES[one] for one in SUITES if path.is_relative_to(SDKS / one)), "main") for path in paths}
-        if len(suites := suites - {"python"} or suites) > 1:
-            raise pytest.UsageError(f"the suites {sorted(suites)} need different packages; run one at a time")
-        script = 'set -euo pipefail; . "$0"; prepare_tests "$@" >&2; env -0'
-        command = ["bash", "-c", script, SDKS / "tests/prepare.bash", folder.name, *suites]
-        for variable in subprocess.check_output(command, text=True).split("\0")[:-1]:
-            name, _, value = variable.partition("=")
-            os.environ[name] = value
     os.environ["PATH"] = f"{Path(sys.executable).parent}{os.pathsep}{os.environ['PATH']}"
 
 

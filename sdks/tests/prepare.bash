@@ -1,5 +1,5 @@
 # shellcheck shell=bash
-# Sourced by conftest.py and by the scripts of CI. Provides what the tests need besides Python's packages.
+# Sourced by preparation.py and by the scripts of CI. Provides what the tests need besides Python's packages.
 #   prepare_tests DIRECTORY SUITE    fills the directory for `main`, `frameworks`, `hosts`, `transactions` or `python`,
 #                                    and exports the variables that lead there
 #   framework_packages               prints the directory with the frameworks for Node
